@@ -38,7 +38,7 @@ const valuesAtOnce = Math.max(1, Math.floor(mebibyte / 4 / value.length));
 /** The groups, and how many values each has. */
 const groups = new Map([1, 2, 3, 4].map((number) => [`{group${number}}`, 0]));
 
-const patienceMs = 1_000;
+const giveUpAfterMs = 1_000;
 const faultMs = 5_000;
 const healedWithinMs = 180_000;
 const retryPauseMs = 20;
@@ -52,8 +52,8 @@ const homes = cluster.nodes;
 function clientOf(node: number): Redis {
   const { id } = homes[node % homes.length] ?? { id: 'n1' };
   return redisClient(cluster.node(id), {
-    commandTimeout: patienceMs,
-    connectTimeout: patienceMs,
+    commandTimeout: giveUpAfterMs,
+    connectTimeout: giveUpAfterMs,
     maxRetriesPerRequest: 0,
     enableReadyCheck: false,
     retryStrategy: () => null,

@@ -54,7 +54,7 @@ const normalMsMin = 20;
 const recoverySecondsMax = 10;
 const load = { keys: Number(values.keys), valueBytes: Number(values['value-bytes']) };
 const answerMs = Number(values['deadline-ms']);
-const patience = { answerMs, freeMs: answerMs / 4, attemptsMax: Number(values.attempts) };
+const timeouts = { answerMs, freeMs: answerMs / 4, attemptsMax: Number(values.attempts) };
 
 type Drive = (connections: number, seconds: number, pace?: Pace) => Promise<Run>;
 
@@ -83,7 +83,7 @@ async function playRound(drive: Drive): Promise<Round> {
   const overloaded = await drive(connections, Number(values['overload-seconds']), {
     kind: 'open',
     perSecond,
-    patience,
+    timeouts,
   });
   const bound = Math.max(normalMsMin, 2 * normal.latencyMs.p99);
   const after: Run[] = [];

@@ -29,10 +29,10 @@ export type Pace =
   /** The next operation as soon as one is answered: measures a server's capacity. */
   | { readonly kind: 'closed' }
   /** Operations at times that do not depend on answers: measures how long users wait at that rate. */
-  | { readonly kind: 'open'; readonly perSecond: number; readonly patience?: Patience };
+  | { readonly kind: 'open'; readonly perSecond: number; readonly timeouts?: ClientTimeouts };
 
 /** Clients that wait only so long, and then try again. By default they wait for all answers and try once. */
-export interface Patience {
+export interface ClientTimeouts {
   /** The wait for a free connection. */
   readonly freeMs: number;
   /** The wait for an answer, before clients close the connection. */

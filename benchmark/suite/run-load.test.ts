@@ -159,8 +159,8 @@ test('unanswered operations are counted when time is up', async () => {
 });
 
 test('clients that time out retry as often as configured', async () => {
-  const patience = { answerMs: 60_000, freeMs: 60_000, attemptsMax: 2 };
-  const pace = { kind: 'open', perSecond: 100, patience } as const;
+  const timeouts = { answerMs: 60_000, freeMs: 60_000, attemptsMax: 2 };
+  const pace = { kind: 'open', perSecond: 100, timeouts } as const;
   let asked = 0;
   const refuse: RequestListener = (_, response) => {
     asked += 1;
@@ -175,8 +175,8 @@ test('clients that time out retry as often as configured', async () => {
 });
 
 test('a request that times out closes its connection, and other requests find no free connection', async () => {
-  const patience = { answerMs: 200, freeMs: 50, attemptsMax: 2 };
-  const pace = { kind: 'open', perSecond: 400, patience } as const;
+  const timeouts = { answerMs: 200, freeMs: 50, attemptsMax: 2 };
+  const pace = { kind: 'open', perSecond: 400, timeouts } as const;
   await withServer(
     () => undefined,
     async (url) => {

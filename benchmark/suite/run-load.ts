@@ -39,7 +39,7 @@ interface Paced {
 export async function runLoad(spec: LoadSpec): Promise<LoadReport> {
   const payload = new Payload(spec.valueBytes);
   const { pace } = spec;
-  const answerMs = pace.kind === 'open' ? pace.patience?.answerMs : undefined;
+  const answerMs = pace.kind === 'open' ? pace.timeouts?.answerMs : undefined;
   const connections = Array.from({ length: spec.connections }, (_, index) => {
     const url = new URL(spec.urls[index % spec.urls.length] ?? '');
     return new Connection({ dialog: spec.dialog, url, payload, answerMs });
@@ -104,8 +104,8 @@ function closedLoop(spec: LoadSpec): Driver {
   };
 }
 
-function openLoop(spec: LoadSpec, { perSecond, patience }: Pace & { readonly kind: 'open' }): Driver {
-  const { freeMs = Infinity, attemptsMax = 1 } = patience ?? {};
+function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kind: 'open' }): Driver {
+  const { freeMs = Infinity, attemptsMax = 1 } = timeouts ?? {};
   return (flow, connections) =>
     new Promise((resolve) => {
       const sleepCell = new Int32Array(new SharedArrayBuffer(4));

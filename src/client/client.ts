@@ -519,17 +519,17 @@ export class Client {
 
   #lockKey(key: Key): LockKey {
     return {
-      read: async (patience) => {
-        const found = await this.get(key, { ...patience, as: 'bytes' });
+      read: async (timeout) => {
+        const found = await this.get(key, { ...timeout, as: 'bytes' });
         return found && { name: new TextDecoder().decode(found.value), version: found.version };
       },
-      write: async (name, { over, ttlMs, ...patience }) => {
+      write: async (name, { over, ttlMs, ...timeout }) => {
         const condition = over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${over}"` };
         const headers = { 'Content-Type': 'text/plain; charset=utf-8', ...condition };
         const answer = await this.#ask({
           method: 'PUT',
           key,
-          options: patience,
+          options: timeout,
           headers,
           body: name,
           query: { ttl: ttlMs },
@@ -537,7 +537,7 @@ export class Client {
         });
         return versionOf(answer).version;
       },
-      remove: (version, patience) => this.delete(key, { ...patience, ifVersion: version }),
+      remove: (version, timeout) => this.delete(key, { ...timeout, ifVersion: version }),
     };
   }
 

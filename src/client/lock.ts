@@ -32,7 +32,7 @@ export interface Held {
 }
 
 /** The signal and timeout of a request for the lock's key. */
-interface LockPatience {
+interface LockTimeout {
   readonly signal: AbortSignal;
   /** Default: the client's timeout. */
   readonly timeoutMs?: number;
@@ -40,14 +40,14 @@ interface LockPatience {
 
 export interface LockKey {
   readonly read: (
-    patience: LockPatience,
+    timeout: LockTimeout,
   ) => Promise<{ readonly name: string; readonly version: string } | undefined>;
   /** Writes only if the key has the version `over`, or is absent if `over` is undefined. Returns the new version. */
   readonly write: (
     name: string,
-    options: LockPatience & { readonly over: string | undefined; readonly ttlMs: number },
+    options: LockTimeout & { readonly over: string | undefined; readonly ttlMs: number },
   ) => Promise<string>;
-  readonly remove: (version: string, patience: LockPatience) => Promise<unknown>;
+  readonly remove: (version: string, timeout: LockTimeout) => Promise<unknown>;
 }
 
 const ttlMsDefault = 30_000;
@@ -59,7 +59,7 @@ const retryMsMax = 100;
 /** Maximum time spent on releasing a lock. If that fails, the lock expires by its TTL. */
 const releaseMsMax = 3_000;
 /** Minimum timeout of one request. Timeouts are short to leave time for failover, but must allow for a normal response. */
-const patienceMsMin = 250;
+const timeoutMsMin = 250;
 
 /** Rejects with `LOCKED` if another client keeps the lock; otherwise returns the result or error of the work. */
 export async function workUnderLock<Result>(
@@ -179,11 +179,11 @@ class LockHolder {
     const leftMs = Math.min(this.#failover.remainingMs(this.#deadline), releaseMsMax);
     const giving = new AbortController();
     const cancel = this.#failover.after(leftMs, () => giving.abort());
-    const patience = { signal: giving.signal, timeoutMs: Math.max(leftMs / 4, patienceMsMin) };
+    const timeout = { signal: giving.signal, timeoutMs: Math.max(leftMs / 4, timeoutMsMin) };
     try {
-      while (!(await this.#isRemoved(patience))) {
+      while (!(await this.#isRemoved(timeout))) {
         // An unacknowledged renewal may have created a newer version.
-        if (!(await this.#isStillHeld(patience))) return;
+        if (!(await this.#isStillHeld(timeout))) return;
         await this.#failover.restAtMost(retryMsMax, giving.signal);
       }
     } catch {
@@ -213,9 +213,9 @@ class LockHolder {
     return this.#failover.remainingMs(this.#deadline) - this.#ttlMs / 4;
   }
 
-  async #isRemoved(patience: LockPatience): Promise<boolean> {
+  async #isRemoved(timeout: LockTimeout): Promise<boolean> {
     try {
-      await this.#key.remove(this.#version, patience);
+      await this.#key.remove(this.#version, timeout);
       return true;
     } catch (error) {
       if (isOpen(error)) return false;
@@ -225,11 +225,11 @@ class LockHolder {
 
   /** Retries until the outcome is known or the signal aborts. Returns false if the lock is lost. */
   async #renew(signal: AbortSignal): Promise<boolean> {
-    const patience = { signal, timeoutMs: Math.max(this.#ttlMs / 8, patienceMsMin) };
+    const timeout = { signal, timeoutMs: Math.max(this.#ttlMs / 8, timeoutMsMin) };
     for (;;) {
       try {
-        if ((await this.#write(this.#version, patience)) === undefined) return true;
-        if (!(await this.#isStillHeld(patience))) return false;
+        if ((await this.#write(this.#version, timeout)) === undefined) return true;
+        if (!(await this.#isStillHeld(timeout))) return false;
       } catch {
         // No node can serve the request now; retry.
         signal.throwIfAborted();
@@ -239,19 +239,19 @@ class LockHolder {
   }
 
   /** Reads the key. If it still holds this holder's name, remembers its version. */
-  async #isStillHeld(patience: LockPatience): Promise<boolean> {
-    const found = await this.#key.read(patience);
+  async #isStillHeld(timeout: LockTimeout): Promise<boolean> {
+    const found = await this.#key.read(timeout);
     if (found?.name !== this.#name) return false;
     this.#version = found.version;
     return true;
   }
 
   /** Returns undefined if the lock is now held for another TTL, or else the conflict or unknown-outcome error. */
-  async #write(over: string | undefined, patience: LockPatience): Promise<StoreError | undefined> {
+  async #write(over: string | undefined, timeout: LockTimeout): Promise<StoreError | undefined> {
     const deadline = this.#failover.deadlineAfter(this.#ttlMs);
     this.#isUnsure = true;
     try {
-      this.#version = await this.#key.write(this.#name, { ...patience, over, ttlMs: this.#ttlMs });
+      this.#version = await this.#key.write(this.#name, { ...timeout, over, ttlMs: this.#ttlMs });
       this.#deadline = deadline;
       return undefined;
     } catch (error) {

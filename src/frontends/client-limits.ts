@@ -170,7 +170,7 @@ export const clientLimits = {
   /**
    * How long a node retries to learn the unknown outcome of a pop for blocked clients: enough to outlast a short network partition.
    */
-  redisTakenPatienceMs: 10_000,
+  redisTakenGraceMs: 10_000,
   /** Pages of the store that one `SCAN` searches for a key that is not deleted. */
   redisScanPagesMax: 16,
   /** Prefixes of keys that keep siblings: each request is compared with all of them. */

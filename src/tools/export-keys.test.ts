@@ -5,7 +5,7 @@ import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { exportKeys } from './export-keys.ts';
 import { lineOf } from './json-line.ts';
 import { LongTask } from './long-task.ts';
-import { PatientClient } from './retrying-client.ts';
+import { RetryingClient } from './retrying-client.ts';
 
 test('an unreadable key is reported and the export continues, but a node that is not ready aborts it', async (t) => {
   const { port, node, request } = await startHarness(t);
@@ -18,7 +18,7 @@ test('an unreadable key is reported and the export continues, but a node that is
     }
     return await Promise.resolve({ kind: 'found', version: record.version, record, ...replicas });
   };
-  using client = new PatientClient({ host: '127.0.0.1', port }, 10);
+  using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const lines: string[] = [];
   const refused: string[] = [];
   const exportAll = (): ReturnType<typeof exportKeys> =>
@@ -43,7 +43,7 @@ test('an export during a migration into key groups warns that keys may be missin
   await request('PUT', '/kv/a', { body: 'x' });
   const settings = { siblings: [], groups: ['{}'], wholeGroups: [] };
   Object.defineProperty(node.members, 'settings', { get: () => settings });
-  using client = new PatientClient({ host: '127.0.0.1', port }, 10);
+  using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const write = (): Promise<void> => Promise.resolve();
   const onRefused = (): void => undefined;
   const { keys, wereMoving } = await exportKeys({

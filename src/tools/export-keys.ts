@@ -13,7 +13,7 @@ import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { describeRefusal, foreignReply, parseReply } from '../program/api-client/reply-fields.ts';
 import type { LongTask } from './long-task.ts';
-import { forEachAtOnce, KeyRefused, type Answer, type PatientClient } from './retrying-client.ts';
+import { forEachAtOnce, KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
 import type { KeyVersion } from './version-writer.ts';
 
 /** Requests collections in their stored encoding; other values are always returned as stored. */
@@ -31,7 +31,7 @@ export interface ExportedPart extends KeyVersion {
 }
 
 export interface ExportOptions {
-  readonly client: PatientClient;
+  readonly client: RetryingClient;
   readonly task: LongTask;
   /** The key prefix as text; the request has it percent-encoded. */
   readonly prefix: string;
@@ -86,7 +86,7 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
   }
 }
 
-async function areKeysMoving(client: PatientClient): Promise<boolean> {
+async function areKeysMoving(client: RetryingClient): Promise<boolean> {
   const { status, body } = await client.send({ method: 'GET', path: '/cluster' });
   // Some users may read keys, but not the settings.
   const page = status === 200 ? parseReply(body, clusterSettingsSchema) : undefined;
@@ -100,14 +100,14 @@ export interface NamesPage {
 }
 
 /** The names of all keys, page by page. */
-export async function namesFrom(client: PatientClient, cursor: string): Promise<NamesPage> {
+export async function namesFrom(client: RetryingClient, cursor: string): Promise<NamesPage> {
   const page = await keysFrom(client, '', cursor);
   return { names: page.keys.map((fields) => keyOfFields(fields)), next: page.cursor };
 }
 
 type Page = z.infer<typeof keysSchema>;
 
-async function keysFrom(client: PatientClient, prefix: string, cursor: string): Promise<Page> {
+async function keysFrom(client: RetryingClient, prefix: string, cursor: string): Promise<Page> {
   const path = `/keys?cursor=${cursor}&prefix=${encodeURIComponent(prefix)}`;
   const reply = await client.send({ method: 'GET', path });
   if (reply.status !== 200) throw new CommandFailure(describeRefusal(reply.status, reply.body));
@@ -124,7 +124,7 @@ const triesMax = 5;
  * version disappears halfway, it starts again with another version, whose lines replace the earlier ones in an import.
  */
 async function writeKey(
-  client: PatientClient,
+  client: RetryingClient,
   key: Uint8Array,
   write: ExportOptions['write'],
 ): Promise<boolean> {
@@ -150,7 +150,7 @@ async function writeKey(
 
 /** The whole value, or a part of a large collection. */
 async function readPart(
-  client: PatientClient,
+  client: RetryingClient,
   key: Uint8Array,
   { first, tag }: { readonly first: number; readonly tag: string | undefined },
 ): Promise<Answer> {

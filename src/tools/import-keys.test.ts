@@ -11,7 +11,7 @@ import { exportKeys, type ExportedPart } from './export-keys.ts';
 import { entriesOfLines, importKeys, type ImportEntry, type ImportResult } from './import-keys.ts';
 import { lineOf } from './json-line.ts';
 import { LongTask } from './long-task.ts';
-import { PatientClient } from './retrying-client.ts';
+import { RetryingClient } from './retrying-client.ts';
 import { countsText } from './version-writer.ts';
 import { writtenLines } from './written-lines.ts';
 
@@ -22,7 +22,7 @@ async function importText(
   text: string,
   { from = 1, overwrites = false, task = new LongTask() } = {},
 ): Promise<ImportResult> {
-  using client = new PatientClient({ host: '127.0.0.1', port });
+  using client = new RetryingClient({ host: '127.0.0.1', port });
   const source = async function* (): AsyncGenerator<Buffer> {
     yield await Promise.resolve(Buffer.from(text));
   };
@@ -104,7 +104,7 @@ test('all elements of a collection are imported except oversized ones, in one pa
     ...{ number: first + 1, bytes: 0, name: () => `Part ${first}` },
     read: () => ({ key: Buffer.from('l'), ...encodeCollection(new List(part), Infinity), first }),
   });
-  using client = new PatientClient({ host: '127.0.0.1', port: harness.port });
+  using client = new RetryingClient({ host: '127.0.0.1', port: harness.port });
   const missing = /^Part \d: 1 of its elements is missing: .*600000 bytes/;
   for (const parts of [[partOf(0, items)], items.map((item, index) => partOf(index, [item]))]) {
     faults.length = 0;
@@ -155,7 +155,7 @@ test('siblings come back as they were exported, unless the key has been merged o
   for (const body of ['milk', 'bread']) await source.request('PUT', '/kv/cart/1', { body });
   await source.request('PUT', '/kv/cart/2', { body: 'alone' });
   const lines: string[] = [];
-  using client = new PatientClient({ host: '127.0.0.1', port: source.port });
+  using client = new RetryingClient({ host: '127.0.0.1', port: source.port });
   const write = async (part: ExportedPart): Promise<void> =>
     void lines.push(await Promise.resolve(lineOf(part)));
   await exportKeys({

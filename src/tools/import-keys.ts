@@ -7,7 +7,7 @@ import { CommandFailure } from '../program/command-failure.ts';
 import { keyOfLine } from './json-line.ts';
 import { LastNumbers } from './last-numbers.ts';
 import type { LongTask } from './long-task.ts';
-import { forEachAtOnce, KeyRefused, type PatientClient } from './retrying-client.ts';
+import { forEachAtOnce, KeyRefused, type RetryingClient } from './retrying-client.ts';
 import {
   changedMeanwhile,
   checkRefusals,
@@ -46,7 +46,7 @@ export interface Call {
 
 export interface ImportOptions {
   readonly entries: AsyncIterable<ImportEntry>;
-  readonly client: PatientClient;
+  readonly client: RetryingClient;
   readonly task: LongTask;
   /** The number of the entry to begin with. */
   readonly from: number;

@@ -22,7 +22,7 @@ import { entriesOfLines, importKeys, type ImportResult } from './import-keys.ts'
 import { lineOf } from './json-line.ts';
 import { LongTask } from './long-task.ts';
 import { mergeBackup } from './backup/merge-backup.ts';
-import { PatientClient } from './retrying-client.ts';
+import { RetryingClient } from './retrying-client.ts';
 import { noneWritten } from './version-writer.ts';
 import { takeBackup } from './backup/take-backup.ts';
 import { writtenLines } from './written-lines.ts';
@@ -88,7 +88,7 @@ function comparable(value: Collection | undefined): unknown {
 }
 
 async function exported({ port }: Harness): Promise<readonly string[]> {
-  using client = new PatientClient({ host: '127.0.0.1', port }, 10);
+  using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const lines: string[] = [];
   const { failure, keys } = await exportKeys({
     client,
@@ -110,7 +110,7 @@ async function imported(
   lines: readonly string[],
   overwrites = false,
 ): Promise<ImportResult> {
-  using client = new PatientClient({ host: '127.0.0.1', port }, 10);
+  using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const source = async function* (): AsyncGenerator<Buffer> {
     yield await Promise.resolve(Buffer.from(lines.join('')));
   };
@@ -214,7 +214,7 @@ test('large collections are restored unchanged, even if no node had all of their
   for (const { store } of nodes) await store.close();
 
   const target = await start(t);
-  using client = new PatientClient({ host: '127.0.0.1', port: target.port });
+  using client = new RetryingClient({ host: '127.0.0.1', port: target.port });
   const manifest = await readManifest(backup);
   const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false };
   const { counts, refused } = await mergeBackup(options);

@@ -19,7 +19,7 @@ import { checkLogin, describeRefusal } from '../program/api-client/reply-fields.
 const requestTimeoutMs = 30_000;
 const pauseMsMin = 100;
 const pauseMsMax = 2_000;
-const patienceMsDefault = 60_000;
+const giveUpAfterMsDefault = 60_000;
 
 /** Maximum requests in flight: enough to share fsyncs, and few enough to leave capacity for other clients. */
 const requestsAtOnce = 128;
@@ -34,14 +34,14 @@ export class KeyUnavailable extends KeyRefused {}
 
 export type Answer = Extract<NodeReply, { readonly kind: 'answered' }>;
 
-export class PatientClient implements Disposable {
+export class RetryingClient implements Disposable {
   readonly #address: Address;
-  readonly #patienceMs: number;
+  readonly #giveUpAfterMs: number;
   readonly #agent: Agent;
 
-  constructor(address: Address, patienceMs = patienceMsDefault) {
+  constructor(address: Address, giveUpAfterMs = giveUpAfterMsDefault) {
     this.#address = address;
-    this.#patienceMs = patienceMs;
+    this.#giveUpAfterMs = giveUpAfterMs;
     this.#agent = keepAliveAgent(address, connectionsMax);
   }
 
@@ -50,7 +50,7 @@ export class PatientClient implements Disposable {
    * other requests, or else `CommandFailure`.
    */
   async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<Answer> {
-    const endMs = performance.now() + this.#patienceMs;
+    const endMs = performance.now() + this.#giveUpAfterMs;
     for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
       const reply = await requestNode(this.#address, {
         ...request,

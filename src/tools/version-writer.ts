@@ -10,7 +10,7 @@ import { keyPath } from '../program/api-client/node-client.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { describeRefusal } from '../program/api-client/reply-fields.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { KeyRefused, type Answer, type PatientClient } from './retrying-client.ts';
+import { KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
 
 /** A larger collection is written in parts. */
 const importedWholeBytesMax = 512 * 1024;
@@ -54,7 +54,7 @@ export function countsText({ written, newer, deleted, expired }: Readonly<Record
  * Writes a version; a large collection is appended part by part. Throws `KeyRefused`, or another `CommandFailure` when there is no
  * answer.
  */
-export async function writeVersion(client: PatientClient, write: KeyVersion): Promise<Written> {
+export async function writeVersion(client: RetryingClient, write: KeyVersion): Promise<Written> {
   const { value, contentType = '', first = 0 } = write;
   const isLong = value !== undefined && value.length > importedWholeBytesMax;
   const collection = isLong ? decodeCollection({ value, contentType }, Infinity) : undefined;
@@ -79,7 +79,7 @@ export class ElementsMissing extends KeyRefused {
 
 /** Writes a collection part by part. Throws `ElementsMissing` for oversized elements, after writing the rest. */
 export async function writeParts(
-  client: PatientClient,
+  client: RetryingClient,
   write: Omit<KeyVersion, 'value'>,
   parts: Iterable<CollectionPart> | AsyncIterable<CollectionPart>,
 ): Promise<Written> {
@@ -112,7 +112,7 @@ export const changedMeanwhile =
 
 /** `there`: the key has this part already. */
 async function addPart(
-  client: PatientClient,
+  client: RetryingClient,
   write: KeyVersion,
   first: number,
 ): Promise<'written' | 'there' | 'newer'> {
@@ -134,7 +134,7 @@ async function addPart(
   throw refusalOf(reply);
 }
 
-async function writeWhole(client: PatientClient, write: KeyVersion): Promise<Written> {
+async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Written> {
   const { key, value, contentType = '', expiresAtMs = 0, version, context } = write;
   if (version === undefined && value !== undefined && contentType === siblingsType) {
     // Without its version each sibling is a write of its own. A key without siblings would keep only the last write, so the empty
@@ -187,7 +187,7 @@ function isDelete({ value, contentType }: KeyVersion): boolean {
   );
 }
 
-async function isMissing(client: PatientClient, key: Uint8Array): Promise<boolean> {
+async function isMissing(client: RetryingClient, key: Uint8Array): Promise<boolean> {
   return (await client.send({ method: 'HEAD', path: keyPath(key) })).status === 404;
 }
 

@@ -33,8 +33,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-are-ended-first',
     guarantee: 'a writer aborts the transaction of an intent before it overwrites that intent',
     file: transactionLedgers,
-    find: 'if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) break;',
-    replace: `if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) return 'before';`,
+    find: 'if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : graceMs)) break;',
+    replace: "if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : graceMs)) return 'before';",
     tests: [steps],
   },
   {

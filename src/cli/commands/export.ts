@@ -14,7 +14,7 @@ import { isRead, remark } from '../../program/terminal.ts';
 import { exportKeys, type ExportedPart } from '../../tools/export-keys.ts';
 import { lineOf } from '../../tools/json-line.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
-import { PatientClient } from '../../tools/retrying-client.ts';
+import { RetryingClient } from '../../tools/retrying-client.ts';
 import { CommandWriter } from '../../tools/redis-migration/commands-of-key.ts';
 import { askingCommand, chooseNode, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
@@ -52,7 +52,7 @@ async function exportAll(file: string | undefined, options: ExportOptions): Prom
 }
 
 async function run(task: LongTask, file: string | undefined, options: ExportOptions): Promise<void> {
-  using client = new PatientClient(await chooseNode(options));
+  using client = new RetryingClient(await chooseNode(options));
   const { prefix, from } = options;
   const output = file === undefined ? process.stdout : await openOutput(file, from !== undefined);
   let wholeBytes = file === undefined ? 0 : (await stat(file)).size;

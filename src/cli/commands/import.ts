@@ -13,7 +13,7 @@ import { remark, say } from '../../program/terminal.ts';
 import { entriesOfLines, importKeys, type ImportEntry } from '../../tools/import-keys.ts';
 import { jsonEntries } from '../../tools/json-entries.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
-import { PatientClient } from '../../tools/retrying-client.ts';
+import { RetryingClient } from '../../tools/retrying-client.ts';
 import { appendOnlyFiles } from '../../tools/redis-migration/append-only-folder.ts';
 import { HeldExpiries } from '../../tools/redis-migration/held-expiries.ts';
 import { entriesOfRedis, isOfRedis } from '../../tools/redis-migration/redis-file.ts';
@@ -63,7 +63,7 @@ export const importCommand = withExamples(
 async function importFile(task: LongTask, file: string | undefined, options: ImportOptions): Promise<void> {
   const { bytes, chunks } = await inputOf(file);
   const address = await chooseNode(options);
-  using client = new PatientClient(address);
+  using client = new RetryingClient(address);
   using sender = new CommandSender({ address, login: ownLogin() });
   let read = 0;
   const open = async (): Promise<{ readonly start: Buffer; readonly all: Chunks }> => {

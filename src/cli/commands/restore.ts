@@ -14,7 +14,7 @@ import { remark, say } from '../../program/terminal.ts';
 import { lackOf, missingIn, readManifest, type BackupManifest } from '../../tools/backup/backup-manifest.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { mergeBackup } from '../../tools/backup/merge-backup.ts';
-import { PatientClient } from '../../tools/retrying-client.ts';
+import { RetryingClient } from '../../tools/retrying-client.ts';
 import { restoreFolders, type FolderToFill } from '../../tools/backup/restore-folders.ts';
 import { countsText } from '../../tools/version-writer.ts';
 import { chooseNode, askingCommand, type ClientOptions } from '../options/client-command.ts';
@@ -98,7 +98,7 @@ async function merge(
     throw new CommandFailure(`${lack} Add --partial to restore it anyway.`);
   }
   if (lack !== undefined) remark(lack);
-  using client = new PatientClient(await chooseNode(options));
+  using client = new RetryingClient(await chooseNode(options));
   const { from, overwrite: overwrites = false } = options;
   const result = await mergeBackup({ folder, manifest, client, task, from, overwrites });
   const { counts, refused } = result;

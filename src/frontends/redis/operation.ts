@@ -38,7 +38,7 @@ import { replyOfFailure, replyOfThrown } from './store-replies.ts';
 
 export interface WantedOperation<Answer = Reply> extends Pick<
   Work<Answer>,
-  'patienceMs' | 'options' | 'onRead' | 'onWritten'
+  'graceMs' | 'options' | 'onRead' | 'onWritten'
 > {
   readonly way: OperationPath;
   /** The declared keys. `work` receives the cell of the first key. */
@@ -71,7 +71,7 @@ export async function runOperation<Answer>(
     keys: wanted.keys.slice(1).map((other) => storedKeyOf(server.database, other)),
     client: (way === 'change' ? undefined : sessions[0]) ?? operation,
     decide: operation.decide,
-    patienceMs: wanted.patienceMs,
+    graceMs: wanted.graceMs,
     options: wanted.options,
     onRead: (read) => operation.onRead(read),
     onWritten: (written, at) => operation.onWritten(written, at),

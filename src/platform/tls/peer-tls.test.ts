@@ -38,7 +38,7 @@ import {
 const [n1, n2, n3] = [nodeId('n1'), nodeId('n2'), nodeId('n3')];
 const shortTimeoutMs = 60;
 /** Only a hanging test takes longer. */
-const patienceMs = 120_000;
+const giveUpAfterMs = 120_000;
 
 /** A clock that tests can set forward. */
 class HurriedClock extends SystemClock {
@@ -320,7 +320,7 @@ function diallerOf(port: number, observer: Observer): TcpTransport {
 describe('the end that dials', () => {
   test(
     'sends nothing to a peer whose certificate is expired or signed by another CA',
-    { timeout: patienceMs },
+    { timeout: giveUpAfterMs },
     async () => {
       for (const [certificate, reason] of [
         ['n1-other-ca', /certificate of the other end is refused: .*authority/],
@@ -344,7 +344,7 @@ describe('the end that dials', () => {
     },
   );
 
-  test('never tries without TLS where it is required', { timeout: patienceMs }, async () => {
+  test('never tries without TLS where it is required', { timeout: giveUpAfterMs }, async () => {
     const firstBytes: (number | undefined)[] = [];
     const heard = new EventEmitter();
     const plain = createServer((socket) => {

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import type { Address } from '../address.ts';
 import { exportKeys } from '../../tools/export-keys.ts';
 import { LongTask } from '../../tools/long-task.ts';
-import { PatientClient } from '../../tools/retrying-client.ts';
+import { RetryingClient } from '../../tools/retrying-client.ts';
 import { ask } from './typed-request.ts';
 import { runJob } from './node-job.ts';
 import { spareAnswer } from './spare-check.ts';
@@ -107,7 +107,7 @@ test('a reply that does not match the schema is refused', async (context) => {
       message: 'n1: the reply is not from a mini-dynamo node of this version',
     });
     assert.equal(await spareAnswer(address), undefined);
-    using client = new PatientClient(address);
+    using client = new RetryingClient(address);
     const task = new LongTask();
     const ignored = (): undefined => undefined;
     const write = (): Promise<void> => Promise.resolve();

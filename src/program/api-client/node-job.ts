@@ -13,7 +13,7 @@ import type { InspectedNode } from './health-check.ts';
 import { reports, type JobName, type Report } from './routes.ts';
 
 const pollMs = 200;
-const patienceMs = 60_000;
+const giveUpAfterMs = 60_000;
 
 /** Starts a job and resolves to its report; throws `CommandFailure` when it is refused or fails. */
 export async function runJob<Name extends JobName>(
@@ -35,7 +35,7 @@ export async function followJob<Name extends JobName>(
   for (let heardMs = performance.now(); ;) {
     const said = await tryToAsk(node.address, `GET /debug/${job}`);
     // The job continues while its node is too busy to answer.
-    if (said.kind === 'unanswered' && performance.now() < heardMs + patienceMs) {
+    if (said.kind === 'unanswered' && performance.now() < heardMs + giveUpAfterMs) {
       await sleep(pollMs);
       continue;
     }

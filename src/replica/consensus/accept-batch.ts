@@ -20,7 +20,7 @@ import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
-import { patienceWith, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
+import { graceAfterRefusal, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
 const fastPathQuorumMax = 2;
@@ -203,7 +203,7 @@ export class AcceptBatch {
   #pressOthers(at: number): void {
     if (this.#isSettled[at] !== false) return;
     const { nodeContext } = this.#options;
-    nodeContext.clock.startTimer(patienceWith(nodeContext, this.#awaited), () => this.#giveUp(at));
+    nodeContext.clock.startTimer(graceAfterRefusal(nodeContext, this.#awaited), () => this.#giveUp(at));
   }
 
   #settle(at: number): void {

@@ -73,7 +73,7 @@ export class AtomicUpdates implements Agreement {
   readonly #ledgers = new TransactionLedgers({
     nodeContext: () => this.#nodeContext,
     holdersOf: this.#holdersOf,
-    change: (key, decide, patienceMs) => this.#agree(ofOneKey({ key, decide, patienceMs }), 'ledger'),
+    change: (key, decide, graceMs) => this.#agree(ofOneKey({ key, decide, graceMs }), 'ledger'),
     replaceIntent: (key) => this.#replaceIntent(key),
   });
   /** Reads that rounds have requested in this tick. They are sent together. */

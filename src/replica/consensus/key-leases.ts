@@ -91,8 +91,8 @@ async function unlessSilent(
 ): Promise<CallResult> {
   const { keyLeaseMsMax } = replicaLimits;
   for (;;) {
-    const patienceMs = Math.max(keyLeaseMsMax / 2, keyLeaseMsMax - silentMs(keeper));
-    const result = await Promise.race([answer, sleep(clock, patienceMs)]);
+    const waitMs = Math.max(keyLeaseMsMax / 2, keyLeaseMsMax - silentMs(keeper));
+    const result = await Promise.race([answer, sleep(clock, waitMs)]);
     if (result !== undefined) return result;
     if (silentMs(keeper) >= keyLeaseMsMax) return { kind: 'timeout' };
   }

@@ -18,7 +18,7 @@ import { contextFor, type NodeContext } from '../node-context.ts';
 import { RequestGroups } from '../requests/request-groups.ts';
 import { isIntact } from '../requests/reconcile-read.ts';
 import { AcceptBatch, type AcceptBatchOptions, type ProposedVersion } from './accept-batch.ts';
-import { quorumSizes, patienceWith, type QuorumSizes } from './quorum-sizes.ts';
+import { quorumSizes, graceAfterRefusal, type QuorumSizes } from './quorum-sizes.ts';
 
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
 export interface Promised {
@@ -95,7 +95,8 @@ export class PaxosPhases {
         if (readable.isSettled() && promises.isSettled()) return;
         awaited.delete(owner);
         wasRefused ||= isRefused;
-        if (wasRefused) clock.startTimer(patienceWith(this.nodeContext, awaited), () => resolve(undefined));
+        if (wasRefused)
+          clock.startTimer(graceAfterRefusal(this.nodeContext, awaited), () => resolve(undefined));
         if (held?.newest !== undefined) {
           newest = newest === undefined ? held.newest : mergeHeld(newest, held.newest, checksum, siblingKeys);
           if (held.newest.isIntent && (intent === undefined || compareDots(held.newest, intent) > 0))

@@ -205,7 +205,7 @@ export class PendingUpdate {
       this.#hasWaitedForAnswer = true;
       // A fast-path accept may have used the whole timeout, so allow time for a prepared round to look for it.
       const lookMs = this.needsPrepare ? 0 : this.#wanted.timeoutMs / 2;
-      this.#deadlineMs = nowMs + lookMs + (this.request.patienceMs ?? 0);
+      this.#deadlineMs = nowMs + lookMs + (this.request.graceMs ?? 0);
     }
     if (this.leftMs(nowMs) >= 1) {
       this.#cancelTimer = clock.startTimer(this.leftMs(nowMs), () => this.#onTimer());

@@ -85,8 +85,8 @@ export class PromiseSweep {
     const owners = placement.owners(partitionOf(promise.token, placement.partitions)).filter(isUp);
     const rank = owners.indexOf(config.id);
     // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
-    const patience = homes?.of(promise).kind === 'moving' ? rank : rank + 1;
-    return rank >= 0 && knownMs >= 2 * patience * config.timing.requestTimeoutMs;
+    const waits = homes?.of(promise).kind === 'moving' ? rank : rank + 1;
+    return rank >= 0 && knownMs >= 2 * waits * config.timing.requestTimeoutMs;
   }
 }
 

@@ -48,9 +48,12 @@ export type AcceptResult = 'chosen' | 'refused' | 'missed';
  * How long to wait for the other replicas after a refusal. The key is contended, and silent replicas may be stalled. The next round finds
  * out whether this round's version was accepted.
  */
-const patienceMs = replicaLimits.keyLeaseMsMax;
+const graceMs = replicaLimits.keyLeaseMsMax;
 
 /** How long to wait for these replicas after another has refused. Time for which they have already been silent is deducted. */
-export function patienceWith({ silentMs }: Pick<NodeContext, 'silentMs'>, awaited: Iterable<NodeId>): number {
-  return Math.max(replicaLimits.silentAnswerMs, patienceMs - Math.min(...Array.from(awaited, silentMs)));
+export function graceAfterRefusal(
+  { silentMs }: Pick<NodeContext, 'silentMs'>,
+  awaited: Iterable<NodeId>,
+): number {
+  return Math.max(replicaLimits.silentAnswerMs, graceMs - Math.min(...Array.from(awaited, silentMs)));
 }

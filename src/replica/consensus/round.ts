@@ -473,8 +473,8 @@ export class Round {
     const isCommitted = await ledgers.commit({
       ...transaction,
       isValid: () => this.#isValid(ballot),
-      patienceMs: Math.max(
-        ...changes.flatMap(({ change }) => [change.request.patienceMs ?? 0, change.leftMs(endMs)]),
+      graceMs: Math.max(
+        ...changes.flatMap(({ change }) => [change.request.graceMs ?? 0, change.leftMs(endMs)]),
       ),
     });
     if (isCommitted === true) {

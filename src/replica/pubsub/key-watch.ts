@@ -182,12 +182,12 @@ export class KeyWatch {
             watched,
             owner,
             result.fingerprints,
-            result.fingerprints.isSame(0, known) ? this.#patienceMs : undefined,
+            result.fingerprints.isSame(0, known) ? this.#longPollMs : undefined,
           );
           if (!result.fingerprints.isSame(0, known)) for (const onNews of [...listeners]) onNews();
           return;
         case 'timeout':
-          return this.#ask(watched, owner, known, this.#patienceMs);
+          return this.#ask(watched, owner, known, this.#longPollMs);
         default: {
           const missed = this.#missed.get(owner) ?? new Map<Watched, Fingerprints>();
           this.#missed.set(owner, missed.set(watched, known));
@@ -211,7 +211,7 @@ export class KeyWatch {
   }
 
   /** The timeout of a poll for a quiet key. It grows with the number of watched keys. */
-  get #patienceMs(): number {
+  get #longPollMs(): number {
     const { watchMsMin, watchesPerSecond } = replicaLimits;
     return Math.max(watchMsMin, Math.ceil((1_000 * this.#watched.size) / watchesPerSecond));
   }

@@ -92,7 +92,7 @@ const measuredOneIn = 7;
 const lateShare = 0.8;
 /** Weights for the estimate of the client timeout. A single disconnect means little. A few dozen move the estimate, for a few seconds. */
 const goneWeight = 0.05;
-const patienceWeight = 0.02;
+const clientTimeoutWeight = 0.02;
 /** Marks a request whose latency is not sampled. */
 export const notMeasured = -1;
 
@@ -118,7 +118,7 @@ export class AdmissionGate {
   #measuredMs = 0;
   #averageMs: number | undefined;
   /** The estimated client timeout, learned from recent disconnects. */
-  #patienceMs: number = replicaLimits.admissionWaitMsMax;
+  #clientTimeoutMs: number = replicaLimits.admissionWaitMsMax;
 
   constructor(options: {
     readonly clock: Clock;
@@ -233,7 +233,7 @@ export class AdmissionGate {
   #endWindow(nowMs: number): void {
     // Requests were served but none was sampled, so the window continues.
     if (this.#served > 0 && this.#measured === 0) return;
-    this.#patienceMs += patienceWeight * (replicaLimits.admissionWaitMsMax - this.#patienceMs);
+    this.#clientTimeoutMs += clientTimeoutWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
     this.#averageMs = this.#measured === 0 ? undefined : this.#measuredMs / this.#measured;
     this.#limit.endWindow({ averageMs: this.#averageMs, inFlightMax: this.#inFlightMax });
     if (this.#closed === 0) this.#limitNow = this.#limit.value;
@@ -257,7 +257,7 @@ export class AdmissionGate {
 
   #isNewestFirst(nowMs: number): boolean {
     const oldest = this.#queue[this.#first];
-    return oldest !== undefined && nowMs - oldest.sinceMs >= lateShare * this.#patienceMs;
+    return oldest !== undefined && nowMs - oldest.sinceMs >= lateShare * this.#clientTimeoutMs;
   }
 
   /**
@@ -267,7 +267,7 @@ export class AdmissionGate {
   #mayBegin(waiter: WaitingRequest, nowMs: number, tooOldMs = Number.NEGATIVE_INFINITY): boolean {
     if (waiter.client?.isGone === true) {
       this.#observer.count('admission.dropped');
-      this.#patienceMs += goneWeight * (nowMs - waiter.sinceMs - this.#patienceMs);
+      this.#clientTimeoutMs += goneWeight * (nowMs - waiter.sinceMs - this.#clientTimeoutMs);
       refuse(waiter, 'client-gone', nowMs);
       return false;
     }

@@ -116,7 +116,7 @@ export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' 
   /** True if the record is written under a new ballot even if nothing changes. It keeps the time at which it was written. */
   readonly isRewrite?: boolean;
   /** Extra time to find out whether an unconfirmed update was applied. By default the client gets `unknown` without extra time. */
-  readonly patienceMs?: number | undefined;
+  readonly graceMs?: number | undefined;
 }
 
 /** The change of one key among several. */
@@ -155,7 +155,7 @@ export interface DecisionOnKeys<Answer> {
 export interface ChangeTogetherRequest<Answer>
   extends
     Pick<RequestOptions, 'timeoutMs' | 'client'>,
-    Pick<ChangeRequest<Answer>, 'retryOf' | 'patienceMs' | 'isLatest' | 'isRewrite'> {
+    Pick<ChangeRequest<Answer>, 'retryOf' | 'graceMs' | 'isLatest' | 'isRewrite'> {
   /** The first key, which the outcome describes. */
   readonly key: Uint8Array;
   /** The other keys, as far as they are known in advance. Keys of one key group are fastest. */

@@ -55,7 +55,7 @@ class OneLedger {
   async commit(wallMs: number, isValid = true, ledgers = this.ledgers): Promise<boolean | undefined> {
     ledgers.begin(dotAt(wallMs));
     const transaction = { dot: dotAt(wallMs), ledger, keys, isValid: () => isValid };
-    return await ledgers.commit({ ...transaction, patienceMs: 0 });
+    return await ledgers.commit({ ...transaction, graceMs: 0 });
   }
 
   async rest(): Promise<void> {

@@ -51,7 +51,7 @@ export interface TransactionLedgersOptions {
   readonly change: <Answer>(
     key: Uint8Array,
     decide: (held: HeldValue | undefined) => Decision<Answer>,
-    patienceMs: number,
+    graceMs: number,
   ) => Promise<ChangeOutcome<Answer>>;
   /** Resolves the intent on a key. Returns whether an accept quorum holds the result. */
   readonly replaceIntent: (key: Uint8Array) => Promise<boolean>;
@@ -67,8 +67,8 @@ export interface Transaction {
 export interface CommittingTransaction extends Transaction {
   /** Whether the transaction's promises can still be relied on. Checked right before each attempt to commit. */
   readonly isValid: () => boolean;
-  /** See `ChangeRequest.patienceMs`. */
-  readonly patienceMs: number;
+  /** See `ChangeRequest.graceMs`. */
+  readonly graceMs: number;
 }
 
 /** Inspects the transaction records of a ledger, and may add one. It may run several times, and only the last run counts. */
@@ -76,7 +76,7 @@ type Edit = (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry;
 
 interface SharedChange {
   readonly edits: Edit[];
-  readonly patienceMs: number;
+  readonly graceMs: number;
   /** Resolves to the answers of the edits, in order. */
   readonly outcome: Promise<ChangeOutcome<readonly unknown[]>>;
 }
@@ -147,13 +147,7 @@ export class TransactionLedgers {
   }
 
   /** Commits a transaction (T2). Resolves to whether it committed, or to undefined if the outcome is unknown. */
-  async commit({
-    dot,
-    ledger,
-    keys,
-    isValid,
-    patienceMs,
-  }: CommittingTransaction): Promise<boolean | undefined> {
+  async commit({ dot, ledger, keys, isValid, graceMs }: CommittingTransaction): Promise<boolean | undefined> {
     const outcome = await this.#change(
       ledger,
       (entries) => {
@@ -162,7 +156,7 @@ export class TransactionLedgers {
         if (!isValid()) return { answer: false };
         return { added: { dot, isCommitted: true, keys }, answer: true };
       },
-      patienceMs,
+      graceMs,
     );
     if (outcome.kind === 'unknown') {
       // If the commit succeeded after all, `#rollForgottenForward` finds it in the ledger.
@@ -229,7 +223,7 @@ export class TransactionLedgers {
     const { clock, config, observer, silentMs } = this.#options.nodeContext();
     const beganAtMs = clock.monotonicNow();
     const deadlineMs = beganAtMs + config.timing.requestTimeoutMs;
-    const patienceMs = Math.min(replicaLimits.transactionGraceMs, config.timing.requestTimeoutMs / 4);
+    const graceMs = Math.min(replicaLimits.transactionGraceMs, config.timing.requestTimeoutMs / 4);
     const name = ledgerNodeOf(keyBytes(ledger));
     const coordinator = config.members.find(({ id }) => id === name)?.id;
     for (;;) {
@@ -238,8 +232,8 @@ export class TransactionLedgers {
       if (read.entry !== undefined) return read.entry.isCommitted ? 'after' : 'before';
       const waitedMs = clock.monotonicNow() - beganAtMs;
       // A silent coordinator gets a shorter grace period: it may have left many intents, and each would cause this wait.
-      const isSilent = coordinator !== undefined && silentMs(coordinator) >= patienceMs;
-      if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) break;
+      const isSilent = coordinator !== undefined && silentMs(coordinator) >= graceMs;
+      if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : graceMs)) break;
       await sleep(clock, replicaLimits.transactionPollMs);
     }
     observer.count('steps.ended');
@@ -258,18 +252,18 @@ export class TransactionLedgers {
   async #change<Answer>(
     ledger: Uint8Array,
     decide: (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly answer: Answer },
-    patienceMs = 0,
+    graceMs = 0,
   ): Promise<{ readonly kind: 'done'; readonly answer: Answer } | { readonly kind: 'unknown' | 'refused' }> {
     const name = keyText(keyBytes(ledger));
     let shared = this.#shared.get(name);
     const edit: Edit = decide;
-    if (shared === undefined || shared.patienceMs < patienceMs) {
+    if (shared === undefined || shared.graceMs < graceMs) {
       const edits = [edit];
       const onRead = (): void => {
         if (this.#shared.get(name)?.edits === edits) this.#shared.delete(name);
       };
-      const outcome = Promise.resolve().then(() => this.#changeOnce(ledger, { edits, patienceMs, onRead }));
-      this.#shared.set(name, (shared = { edits, patienceMs, outcome }));
+      const outcome = Promise.resolve().then(() => this.#changeOnce(ledger, { edits, graceMs, onRead }));
+      this.#shared.set(name, (shared = { edits, graceMs, outcome }));
     } else shared.edits.push(edit);
     const at = shared.edits.length - 1;
     const outcome = await shared.outcome;
@@ -280,7 +274,7 @@ export class TransactionLedgers {
   /** Applies the edits. If this node owns the ledger, also removes the transaction records that are no longer needed. */
   async #changeOnce(
     ledger: Uint8Array,
-    { edits, patienceMs, onRead }: Omit<SharedChange, 'outcome'> & { readonly onRead: () => void },
+    { edits, graceMs, onRead }: Omit<SharedChange, 'outcome'> & { readonly onRead: () => void },
   ): SharedChange['outcome'] {
     const isOwn = this.#isOwn(ledger);
     let left: LedgerEntry[] = [];
@@ -299,7 +293,7 @@ export class TransactionLedgers {
       if (entries.length === before && gone.length === 0) return { change: { kind: 'keep' }, answer };
       return { change: { kind: 'put', value: encodeLedger([...left, ...entries.slice(before)]) }, answer };
     };
-    const outcome = await this.#options.change(ledger, decide, patienceMs);
+    const outcome = await this.#options.change(ledger, decide, graceMs);
     onRead();
     if (!isOwn || outcome.kind !== 'done') return outcome;
     for (const { dot, isCommitted } of gone) if (isCommitted) this.#states.delete(formatDot(dot));

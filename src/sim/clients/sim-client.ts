@@ -17,7 +17,7 @@ import type { World } from '../kernel/simulation.ts';
 import { uniqueValue } from './unique-value.ts';
 
 /** Longer than any node takes to answer, except one that is paused or cut off. */
-const usualPatienceMicros = 8_000_000;
+const usualTimeoutMicros = 8_000_000;
 const travelMicrosMax = 300;
 /** A client notices that its node died within this time. */
 const noticeMicrosMax = 200_000;
@@ -35,17 +35,17 @@ export class SimClient {
   readonly #world: World;
   readonly #history: History;
   readonly #random: SimRandom;
-  readonly #patienceMicros: number;
+  readonly #timeoutMicros: number;
 
   constructor(options: {
     readonly world: World;
     readonly history: History;
     readonly random: SimRandom;
     /** The client's timeout. */
-    readonly patienceMicros?: number | undefined;
+    readonly timeoutMicros?: number | undefined;
   }) {
     this.#world = options.world;
-    this.#patienceMicros = options.patienceMicros ?? usualPatienceMicros;
+    this.#timeoutMicros = options.timeoutMicros ?? usualTimeoutMicros;
     this.#history = options.history;
     this.#random = options.random;
   }
@@ -141,11 +141,11 @@ export class SimClient {
       let isSent = false;
       let forgetNode: () => void = () => undefined;
       const settle = (outcome: Outcome | NoAnswer): void => {
-        cancelPatience();
+        cancelTimeout();
         forgetNode();
         resolve(outcome);
       };
-      const cancelPatience = scheduler.after(this.#patienceMicros, () => {
+      const cancelTimeout = scheduler.after(this.#timeoutMicros, () => {
         settle({ kind: isSent ? 'lost' : 'not-sent' });
         node.scope?.enter(() => (connection.isGone = true));
       });

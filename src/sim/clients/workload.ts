@@ -66,10 +66,10 @@ async function runClient(
   random: SimRandom,
 ): Promise<void> {
   const { world, cluster, workload, history, areImpatient = false } = options;
-  const patienceMicros = areImpatient
+  const timeoutMicros = areImpatient
     ? random.fork('patience').between(impatientMicrosMin, impatientMicrosMax)
     : undefined;
-  const client = new SimClient({ world, history, random: random.fork('travel'), patienceMicros });
+  const client = new SimClient({ world, history, random: random.fork('travel'), timeoutMicros });
   const gathering = new SimGathering(world.scheduler);
   const seen = new Map<string, Dot>();
   let untilPause = 0;

@@ -106,8 +106,8 @@ class Operator {
     this.#cluster = cluster;
     this.#plan = plan;
     this.#random = world.random.fork('operator');
-    const patienceMicros = 10_000 * plan.timing.requestTimeoutMs;
-    this.#client = new SimClient({ world, history, random: this.#random.fork('travel'), patienceMicros });
+    const timeoutMicros = 10_000 * plan.timing.requestTimeoutMs;
+    this.#client = new SimClient({ world, history, random: this.#random.fork('travel'), timeoutMicros });
   }
 
   async run(): Promise<void> {

@@ -24,7 +24,7 @@ const nodesMax = 9;
 /** Virtual time that passes between two updates of the playground. */
 const sleepPieceMs = 100;
 /** The client's timeout for a paused node. */
-const patienceMs = 10_000;
+const giveUpAfterMs = 10_000;
 
 /** Carries out one line of a story. Throws for an unknown or invalid command. */
 export async function answerCommand(cluster: StoryCluster, command: string): Promise<readonly string[]> {
@@ -259,7 +259,7 @@ function answerOf(
   const node = cluster.node(id);
   const api = cluster.api(id);
   if (node.scope?.isPaused === true) {
-    return cluster.world.sleep(patienceMs * 1_000).then(() => [`no answer: ${node.id} is paused`]);
+    return cluster.world.sleep(giveUpAfterMs * 1_000).then(() => [`no answer: ${node.id} is paused`]);
   }
   return new Promise((resolve, reject) => {
     node.scope?.onKilled(() => resolve([`no answer: ${node.id} died`]));

@@ -14,7 +14,7 @@ import { GroupTree } from '../../replica/groups/group-tree.ts';
 import type { KeyChange } from '../../replica/requests/change-request.ts';
 import { LongTask } from '../long-task.ts';
 import { mergeBackup } from './merge-backup.ts';
-import { PatientClient } from '../retrying-client.ts';
+import { RetryingClient } from '../retrying-client.ts';
 import { noneWritten } from '../version-writer.ts';
 
 test('keys that the cluster refuses are named, and all others written', async (t) => {
@@ -28,7 +28,7 @@ test('keys that the cluster refuses are named, and all others written', async (t
   const { backup, manifest } = await backupOf(folder, [source]);
 
   const { port, node: target } = await startHarness(t, { valueBytesMax: 5 });
-  using client = new PatientClient({ host: '127.0.0.1', port });
+  using client = new RetryingClient({ host: '127.0.0.1', port });
   assert.equal(manifest.isComplete, false);
   const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false };
   const { counts, refused, next } = await mergeBackup(options);
@@ -75,7 +75,7 @@ test('the newest version of each key on any node is written, hints included, and
   } = await startHarness(t, {
     siblings: [{ prefix: 'cart/', redis: 'refuse' }],
   });
-  using client = new PatientClient({ host: '127.0.0.1', port });
+  using client = new RetryingClient({ host: '127.0.0.1', port });
   const merge = (task: LongTask, from: number): ReturnType<typeof mergeBackup> =>
     mergeBackup({ folder: backup, manifest, client, task, from, overwrites: false });
   const task = new LongTask();
@@ -114,7 +114,7 @@ test('a key with one sibling is restored into a cluster without siblings, also o
   const { backup, manifest } = await backupOf(folder, [source]);
   for (const overwrites of [false, true]) {
     const { port, node } = await startHarness(t);
-    using client = new PatientClient({ host: '127.0.0.1', port });
+    using client = new RetryingClient({ host: '127.0.0.1', port });
     const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites };
     const { counts, refused } = await mergeBackup(options);
     assert.deepEqual([counts.written, refused.lines], [1, []]);
@@ -143,7 +143,7 @@ test('the keys of a key group are written one by one, and keys that migrated int
   const { backup, manifest } = await backupOf(folder, [source]);
 
   const { port, node: target } = await startHarness(t);
-  using client = new PatientClient({ host: '127.0.0.1', port });
+  using client = new RetryingClient({ host: '127.0.0.1', port });
   const record = { ...manifest.record, settings: { groups: ['{}'] } };
   const grouped = { ...manifest, record };
   const options = {

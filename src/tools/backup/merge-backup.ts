@@ -14,7 +14,7 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import { checkFiles, type BackupManifest } from './backup-manifest.ts';
 import { BackupRecords } from './backup-records.ts';
 import type { LongTask } from '../long-task.ts';
-import { forEachAtOnce, KeyRefused, type PatientClient } from '../retrying-client.ts';
+import { forEachAtOnce, KeyRefused, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
 import {
   checkRefusals,
@@ -31,7 +31,7 @@ const batchBytes = 4 * 1024 * 1024;
 export interface MergeOptions {
   readonly folder: string;
   readonly manifest: BackupManifest;
-  readonly client: PatientClient;
+  readonly client: RetryingClient;
   readonly task: LongTask;
   /** The partition of the backup to begin with. */
   readonly from: number;

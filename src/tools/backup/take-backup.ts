@@ -28,7 +28,7 @@ import {
   type NodeBackup,
 } from './backup-manifest.ts';
 import { CommonMoment } from './consistent-cut.ts';
-import { PatientClient } from '../retrying-client.ts';
+import { RetryingClient } from '../retrying-client.ts';
 
 const removalTimeoutMs = 60_000;
 
@@ -166,7 +166,7 @@ async function takeOver(
     await mkdir(dirname(join(folder, path)), { recursive: true });
     if (await hasLinked(join(copy.folder, path), join(folder, path))) linked.add(path);
   }
-  using client = new PatientClient(node.address);
+  using client = new RetryingClient(node.address);
   const files: BackupFile[] = [];
   for (const file of copy.files) {
     const to = join(folder, file.path);
@@ -215,7 +215,7 @@ async function hasLinked(from: string, to: string): Promise<boolean> {
 }
 
 async function fetchFile(
-  client: PatientClient,
+  client: RetryingClient,
   file: { readonly copy: string; readonly path: string; readonly bytes: number },
   to: string,
 ): Promise<void> {

@@ -16,7 +16,7 @@ import { streamOfContent } from '../../frontends/values/streams/stream-content.t
 import { idOf } from '../../frontends/values/streams/stream-id.ts';
 import { importKeys } from '../import-keys.ts';
 import { LongTask } from '../long-task.ts';
-import { PatientClient } from '../retrying-client.ts';
+import { RetryingClient } from '../retrying-client.ts';
 import { CommandWriter } from './commands-of-key.ts';
 import { HeldExpiries } from './held-expiries.ts';
 import { entriesOfRedis } from './redis-file.ts';
@@ -84,7 +84,7 @@ test('all types come back from the commands that make them, in their databases a
   commands.push(write('string', { value: Buffer.from([0, 255, 10]), contentType: '' }));
 
   const address = { host: '127.0.0.1', port: harness.port };
-  using client = new PatientClient(address);
+  using client = new RetryingClient(address);
   using sender = new CommandSender({ address });
   const chunks = async function* (): AsyncGenerator<Buffer> {
     yield await Promise.resolve(Buffer.concat(commands));

@@ -26,7 +26,7 @@ const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
 /** Expiries are read as remaining time (`PTTL`), so the two sides differ by the delay between the reads. */
 const expiryToleranceMs = 1_000;
 /** Half a minute in all: the comparison can wait, and the clients of the server can't. */
-const patience = { triesMax: 100, pauseMs: 300 } as const;
+const retries = { triesMax: 100, pauseMs: 300 } as const;
 
 export interface Comparison {
   readonly equal: number;
@@ -139,8 +139,8 @@ async function patiently<Result>(read: () => Promise<Result>): Promise<Result> {
     try {
       return await read();
     } catch (error) {
-      if (!(error instanceof ConnectionLost) || tries === patience.triesMax) throw error;
-      await sleep(patience.pauseMs);
+      if (!(error instanceof ConnectionLost) || tries === retries.triesMax) throw error;
+      await sleep(retries.pauseMs);
     }
   }
 }

@@ -13,7 +13,7 @@ import { exportKeys, type ExportedPart } from '../export-keys.ts';
 import { entriesOfLines, importKeys } from '../import-keys.ts';
 import { lineOf } from '../json-line.ts';
 import { LongTask } from '../long-task.ts';
-import { PatientClient } from '../retrying-client.ts';
+import { RetryingClient } from '../retrying-client.ts';
 import { writtenLines } from '../written-lines.ts';
 import { CommandWriter } from './commands-of-key.ts';
 import { HeldExpiries } from './held-expiries.ts';
@@ -37,7 +37,7 @@ async function start(t: TestContext): Promise<Store> {
   const address = { host: '127.0.0.1', port };
   const task = new LongTask();
   const load: Store['load'] = async (file) => {
-    using client = new PatientClient(address);
+    using client = new RetryingClient(address);
     using sender = new CommandSender({ address: { ...address, port: redis.port } });
     const chunks = (async function* (): AsyncGenerator<Buffer> {
       yield await Promise.resolve(file);
@@ -51,7 +51,7 @@ async function start(t: TestContext): Promise<Store> {
     return faults;
   };
   const save: Store['save'] = async (format) => {
-    using client = new PatientClient(address);
+    using client = new RetryingClient(address);
     const parts: Buffer[] = [];
     const write = (part: ExportedPart): Promise<void> =>
       Promise.resolve(void parts.push(Buffer.from(format(part))));

@@ -8,7 +8,7 @@ import { startHarness, until, type Harness } from '../../../test/support/fronten
 import { FollowedServer } from '../../../test/support/redis/followed-server.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { LongTask } from '../long-task.ts';
-import { PatientClient } from '../retrying-client.ts';
+import { RetryingClient } from '../retrying-client.ts';
 import { compareStores } from './compare-stores.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { expiryInCluster, follow, type FollowResult } from './follower.ts';
@@ -274,7 +274,7 @@ test("a server that can't fork is asked again, and is told a version that gets a
 test('the cluster is searched once for the extra keys of all databases', async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.change('SET', 'a', '1');
-  const sent = t.mock.method(PatientClient.prototype, 'send');
+  const sent = t.mock.method(RetryingClient.prototype, 'send');
   const { stop, shown } = following(t, server, cluster);
   await until(() => shown() !== '');
   await stop();
@@ -535,7 +535,7 @@ test('a comparison fails over to another node when its node stops', async (t) =>
   using there = new DatabaseClients({ address: { host: '127.0.0.1', port: server.port } });
   using cluster = await NodeClients.open({
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: node.port } }),
-    patienceMs: 10,
+    giveUpAfterMs: 10,
   });
   node = other;
   await ended.stop();
@@ -555,7 +555,7 @@ test('when a node stops, changes are written through another node', async (t) =>
   const result = follow({
     server: { address: { host: '127.0.0.1', port: server.port } },
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: node.port } }),
-    ...{ task, folder: tmpdir(), deletes: false, patienceMs: 10 },
+    ...{ task, folder: tmpdir(), deletes: false, giveUpAfterMs: 10 },
   });
   await until(() => valueIn(ended, 'a') === '1');
   node = cluster;

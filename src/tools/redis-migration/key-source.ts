@@ -9,7 +9,7 @@ import { CommandError } from '../../frontends/redis/reply.ts';
 import { encodeCollection } from '../../frontends/values/collection-codec.ts';
 import { endingWithFields } from '../../frontends/values/field-expiry.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
-import { KeyRefused, type PatientClient } from '../retrying-client.ts';
+import { KeyRefused, type RetryingClient } from '../retrying-client.ts';
 import { writeVersion, type KeyVersion } from '../version-writer.ts';
 import { NoSuchDatabase, type DatabaseClients } from './database-clients.ts';
 import { KeyElsewhere } from './redis-client.ts';
@@ -72,7 +72,7 @@ export class KeySource {
 
 export interface KeyCopying {
   readonly source: KeySource;
-  readonly node: { readonly client: PatientClient; readonly sender: CommandSender };
+  readonly node: { readonly client: RetryingClient; readonly sender: CommandSender };
   /** Whether a key that the server lacks may be deleted here. */
   readonly mayRemove: () => Promise<boolean>;
 }

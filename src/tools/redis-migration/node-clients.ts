@@ -3,13 +3,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { CommandFailure } from '../../program/command-failure.ts';
-import { KeyRefused, PatientClient } from '../retrying-client.ts';
+import { KeyRefused, RetryingClient } from '../retrying-client.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { ServerBusy, type RedisServer } from './redis-client.ts';
 import { CommandSender } from './sent-commands.ts';
 
 /** How long to retry at one node before failing over. */
-const patienceMsDefault = 5_000;
+const giveUpAfterMsDefault = 5_000;
 const retryMs = 300;
 /** A cluster without any node that answers is given up after half a minute. */
 const triesMax = 100;
@@ -18,12 +18,12 @@ export interface NodeOptions {
   /** Finds a node that answers; called again when that node stops responding. */
   readonly findNode: () => Promise<RedisServer>;
   /** How long to retry at one node. */
-  readonly patienceMs?: number;
+  readonly giveUpAfterMs?: number;
 }
 
 export class NodeClients implements Disposable {
   readonly #options: NodeOptions;
-  client: PatientClient;
+  client: RetryingClient;
   sender: CommandSender;
   databases: DatabaseClients;
   /** The node's clock minus the local clock. */
@@ -87,11 +87,11 @@ export class NodeClients implements Disposable {
     for (const each of [this.client, this.sender, this.databases]) each[Symbol.dispose]();
   }
 
-  #clientsOf(node: RedisServer): [PatientClient, CommandSender, DatabaseClients] {
-    const { patienceMs = patienceMsDefault } = this.#options;
+  #clientsOf(node: RedisServer): [RetryingClient, CommandSender, DatabaseClients] {
+    const { giveUpAfterMs = giveUpAfterMsDefault } = this.#options;
     return [
-      new PatientClient(node.address, patienceMs),
-      new CommandSender(node, patienceMs),
+      new RetryingClient(node.address, giveUpAfterMs),
+      new CommandSender(node, giveUpAfterMs),
       new DatabaseClients(node),
     ];
   }

@@ -6,7 +6,7 @@ import { crc64Of } from '../../frontends/redis/keys/crc64.ts';
 import { lengthBytes } from '../../frontends/redis/keys/dumped-words.ts';
 import { importKeys, type ImportResult } from '../import-keys.ts';
 import { LongTask } from '../long-task.ts';
-import { PatientClient } from '../retrying-client.ts';
+import { RetryingClient } from '../retrying-client.ts';
 import { HeldExpiries } from './held-expiries.ts';
 import { entriesOfRedis } from './redis-file.ts';
 import { CommandSender } from './sent-commands.ts';
@@ -15,7 +15,7 @@ const faults: string[] = [];
 
 async function imported({ port }: RedisHarness, bytes: Buffer, from = 1): Promise<ImportResult> {
   const address = { host: '127.0.0.1', port };
-  using client = new PatientClient(address);
+  using client = new RetryingClient(address);
   using sender = new CommandSender({ address });
   const chunks = async function* (): AsyncGenerator<Buffer> {
     yield await Promise.resolve(bytes);

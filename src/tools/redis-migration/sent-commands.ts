@@ -21,7 +21,7 @@ import { ConnectionLost, type RedisClient, type RedisServer } from './redis-clie
 import { commandIn, RedisError, type RedisReply, type Word } from './resp.ts';
 import { shownKeyOf, storeKeyOf, type RedisKey } from './store-keys.ts';
 
-const patienceMsDefault = 60_000;
+const giveUpAfterMsDefault = 60_000;
 const pauseMs = 500;
 /** Transient errors: the command had no effect, and a retry may succeed. */
 const passing = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
@@ -67,11 +67,11 @@ export function entryLeftOut(number: number, reason: string): ImportEntry {
 export class CommandSender implements Disposable {
   readonly #clients: DatabaseClients;
 
-  readonly #patienceMs: number;
+  readonly #giveUpAfterMs: number;
 
-  constructor(node: RedisServer, patienceMs = patienceMsDefault) {
+  constructor(node: RedisServer, giveUpAfterMs = giveUpAfterMsDefault) {
     this.#clients = new DatabaseClients(node);
-    this.#patienceMs = patienceMs;
+    this.#giveUpAfterMs = giveUpAfterMs;
   }
 
   [Symbol.dispose](): void {
@@ -158,7 +158,7 @@ export class CommandSender implements Disposable {
     words: readonly Word[],
     { database, isRepeatable }: { readonly database: number; readonly isRepeatable: boolean },
   ): Promise<RedisReply> {
-    for (const endMs = performance.now() + this.#patienceMs; ;) {
+    for (const endMs = performance.now() + this.#giveUpAfterMs; ;) {
       const reply = await this.#call(words, database);
       if (!(reply instanceof Error)) return reply;
       const isUnknown = reply instanceof ConnectionLost || reply.message.startsWith('UNKNOWN');

@@ -16,7 +16,7 @@ const keyCount = 50;
 const pauseMs = 10;
 /** The pause of a client whose node is down. */
 const pauseWhileDownMs = 50;
-const patienceMs = 30_000;
+const giveUpAfterMs = 30_000;
 const guarantee = 'changes-are-made-once';
 
 interface Count {
@@ -93,7 +93,7 @@ export class CountedLoad {
       path: `/kv/${path}`,
       headers: { accept: 'application/json' },
       agent: this.#agent,
-      timeoutMs: patienceMs,
+      timeoutMs: giveUpAfterMs,
     });
   }
 }

@@ -27,14 +27,14 @@ const waveMicros = 3_000_000;
 const wavesInFlightMax = 4;
 /** After an upgrade each wave also takes some keys that the earlier release has written. */
 const formerKeysPerWave = 10;
-const patienceMs = 10_000;
+const giveUpAfterMs = 10_000;
 const settledReaders = 16;
 
 export class MixedLoad {
   readonly #cluster: FaultCluster;
   readonly #nodes: SimRandom;
   readonly #agent = new Agent({ keepAlive: true });
-  readonly #redis = new RedisConnections(patienceMs);
+  readonly #redis = new RedisConnections(giveUpAfterMs);
   readonly #client: MixedClient;
   readonly #keys: string[] = [];
   /** Keys of requests whose coordinator had a clock that was far off. Their timestamps need not follow real time. */
@@ -170,7 +170,7 @@ export class MixedLoad {
       ...(value === undefined ? { method: 'DELETE' } : { method: 'PUT', body: Buffer.from(value) }),
       headers: { accept: 'application/json' },
       agent: this.#agent,
-      timeoutMs: patienceMs,
+      timeoutMs: giveUpAfterMs,
     });
     const { kind } = writeOutcomeOf(reply);
     if (kind === 'stored') return 'acknowledged';

@@ -17,7 +17,7 @@ import { uniqueValue } from '../../../src/sim/clients/unique-value.ts';
 import { readOutcomeOf, writeOutcomeOf } from './recorded-outcome.ts';
 
 /** More than a node takes to answer; one that is paused exceeds it. */
-const patienceMs = 2_500;
+const giveUpAfterMs = 2_500;
 
 /** A node that operations are sent to. */
 export interface RecordedNode {
@@ -101,7 +101,7 @@ export class RecordedClient {
       },
       ...(body === undefined ? {} : { body }),
       agent: this.#agent,
-      timeoutMs: patienceMs,
+      timeoutMs: giveUpAfterMs,
     });
   }
 }

@@ -319,8 +319,8 @@ class Queue {
     sessions: readonly Session[],
     wanted: Pick<WantedOperation<Answer>, 'work' | 'span'>,
   ): Promise<Answer | ErrorReply> {
-    const patienceMs = clientLimits.redisTakenPatienceMs;
-    return runOperation(this.#server, sessions, { ...wanted, way: 'change', keys: [this.key], patienceMs });
+    const graceMs = clientLimits.redisTakenGraceMs;
+    return runOperation(this.#server, sessions, { ...wanted, way: 'change', keys: [this.key], graceMs });
   }
 
   /**
