@@ -14,7 +14,7 @@ const addresses = nodes
   .map((node) => ({ host: new URL(node).hostname, port: Number(new URL(node).port) }));
 const [queue, group] = ['mails', 'senders'];
 /** A worker that is silent for so long has died. Sending must take less. */
-const patienceMs = Number(process.env.PATIENCE_MS ?? 30_000);
+const timeoutMs = Number(process.env.PATIENCE_MS ?? 30_000);
 
 export const redis = new Cluster(addresses);
 
@@ -33,7 +33,7 @@ export async function work(name, send, signal) {
   signal?.addEventListener('abort', () => waiting.disconnect());
   while (!signal?.aborted) {
     try {
-      const [, abandoned] = await waiting.xautoclaim(queue, group, name, patienceMs, '0', 'COUNT', 10);
+      const [, abandoned] = await waiting.xautoclaim(queue, group, name, timeoutMs, '0', 'COUNT', 10);
       const read = await waiting.xreadgroup(
         'GROUP',
         group,

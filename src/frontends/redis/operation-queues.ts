@@ -83,7 +83,7 @@ class Queue {
     while (this.waiting.length > 0) {
       await this.#next();
       this.#sessions = [];
-      this.#refuseLate();
+      if (this.ageMs > 0) this.#refuseLate();
     }
     this.#cancelTick?.();
     queues.delete(name);
