@@ -4,7 +4,7 @@ import type { User } from './access/users.ts';
 
 export interface CallsByHttp {
   readonly calls: readonly (readonly Buffer[])[];
-  /** Whether they are one transaction, as between `MULTI` and `EXEC`. */
+  /** Whether the commands run as one transaction, as between `MULTI` and `EXEC`. */
   readonly areTogether: boolean;
   /** Commands that change anything are refused: a cross-origin page may have sent the request. */
   readonly isReadOnly?: boolean;
@@ -25,6 +25,6 @@ export interface DescribedCommand {
 
 export interface CommandsByHttp {
   readonly commands: readonly DescribedCommand[];
-  /** Resolves to the replies in RESP2: one for each call, or one for a transaction. Unlike objects, they take no heap. */
+  /** Resolves to the replies in RESP2: one for each call, or one for a transaction. A buffer keeps them off the JavaScript heap. */
   run(request: CallsByHttp): Promise<Buffer>;
 }

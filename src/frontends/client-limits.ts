@@ -8,7 +8,7 @@ export const clientLimits = {
   commonMomentMsMax: 60_000,
   /** How long a backup pauses transaction commits while all nodes finish their copies, unless it asks for longer. */
   ledgersHeldMsDefault: 500,
-  /** The maximum pause that a distant or busy backup command may ask for. */
+  /** The longest such pause that a backup command may request, for example over a slow network. */
   ledgersHeldMsMax: 10_000,
   /**
    * At the connection limit, connections that have been idle for `idleMsMin` are closed to admit new ones, up to
@@ -24,7 +24,7 @@ export const clientLimits = {
   bodyBytesInFlightMax: 256 * mebibyte,
   /** Client requests in flight on one node; past it the reply is OVERLOADED. */
   requestsInFlightMax: 8_192,
-  /** Pipelined requests waiting on one connection: two socket reads full of the shortest requests. */
+  /** Pipelined requests waiting on one connection: as many minimal requests as two socket reads can contain. */
   clientHeldRequestsMax: 4_096,
   /** Replies queued over all connections; past it a GET is answered OVERLOADED before it fetches a value. */
   clientOutputBytesTotalMax: 512 * mebibyte,
@@ -59,7 +59,7 @@ export const clientLimits = {
   httpStopGraceMs: 5_000,
   /** The maximum `Prefer: wait=`, short enough that long polls do not delay a node's shutdown. */
   newsWaitMsMax: 4_000,
-  /** How long the reply to a forwarded write waits for the write to replicate to this region: covers a slow link, not a broken link. */
+  /** How long the reply to a forwarded write waits for the write to replicate back to this region. Long enough for a slow link. */
   shownHereMsMax: 1_000,
   /** Maximum JSON body of an inspection request, not counting a value in it. */
   inspectionBodyBytesMax: 64 * kibibyte,
@@ -146,8 +146,8 @@ export const clientLimits = {
   loginAddressesMax: 10_000,
   loginsRememberedMax: 10_000,
   /**
-   * Queued password checks, each of which takes a core for a quarter of a second. Behind a proxy, all services authenticate again
-   * at once when their node returns.
+   * Queued password checks, each of which takes a core for a quarter of a second. The limit is high because all services behind a proxy
+   * authenticate again at the same time when a node restarts.
    */
   loginsWaitingMax: 1_000,
   /** How often one kind of refusal is logged, with the number of refusals since the last entry. */
@@ -163,17 +163,21 @@ export const clientLimits = {
    */
   streamEntriesAtOnce: 1_000,
   streamEntriesMax: 10_000,
-  /** Bytes of one stream read. A client with four times as much queued is disconnected, and would get the same entries again. */
+  /**
+   * Bytes of one stream read. A client is disconnected once four times as much is queued for it, and its retry would then fetch the same
+   * oversized reply.
+   */
   streamReadBytesMax: 8 * mebibyte,
-  /** How long a node waits before it retries for blocked clients, when the key's replicas are unreachable. */
+  /** The delay before a node retries a blocked client's command if the key's replicas are unreachable. */
   redisWaitRetryMs: 1_000,
   /**
-   * How long a node retries to learn the unknown outcome of a pop for blocked clients: enough to outlast a short network partition.
+   * If a pop for blocked clients has an unknown outcome, the node keeps trying this long to determine whether it took effect. This outlasts
+   * a short network partition.
    */
   redisTakenGraceMs: 10_000,
   /** Pages of the store that one `SCAN` searches for a key that is not deleted. */
   redisScanPagesMax: 16,
-  /** Prefixes of keys that keep siblings: each request is compared with all of them. */
+  /** Key prefixes that keep siblings (concurrent versions). Limited because each request's key is compared with every prefix. */
   siblingPrefixesMax: 32,
   siblingPrefixLengthMax: 256,
 } as const;

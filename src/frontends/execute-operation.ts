@@ -33,7 +33,10 @@ import {
 import { refusalOf } from '../replica/requests/version-check.ts';
 import { RequestGathering } from './request-gathering.ts';
 
-/** The execution mode. In the plain modes each key is read and written separately, so an operation can use only the keys that it names. */
+/**
+ * The execution mode. The plain modes use quorum reads and writes without consensus. They access each key separately, so an operation can
+ * use only the keys that it names.
+ */
 export type Way =
   /** An atomic update of all keys, under consensus. */
   | 'change'
@@ -43,7 +46,7 @@ export type Way =
   | 'plain read'
   /** Writes to W replicas, without reading the values. */
   | 'plain write'
-  /** Reads, and deletes by plain writes that win over what was read. Siblings count as one value. */
+  /** Reads keys, then deletes them with quorum writes that supersede the versions read. A key's siblings count as one value. */
   | 'plain delete'
   /**
    * Reads a value and rewrites it with a new expiry, for active-active keys (core/ring/homes.ts). The write's timestamp is a few
@@ -55,7 +58,7 @@ export type Way =
 
 export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decide'> {
   readonly way: Way;
-  /** A `RepeatedDecision`. */
+  /** Computes the answer and the changes. May be called repeatedly; see `RepeatedDecision`. */
   readonly decide: (held: KeysToChange, time: TimeBounds) => DecisionOnKeys<Answer> | 'unfinished';
   /** For plain reads, and for plain writes that follow no read. */
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context'> | undefined;
@@ -221,7 +224,10 @@ function done<Answer>({ answer }: DecisionOnKeys<Answer>): ChangeOutcome<Answer>
   return { kind: 'done', answer, dot: undefined, acknowledged: 0, required: 0 };
 }
 
-/** Plain writes use this node's clock. Reads do too, but report a TTL from the same time as an atomic update would. */
+/**
+ * The current time for an operation that runs without consensus: this node's wall clock. For reads, `latestMs` comes from the node's time
+ * bounds, so that they report the same TTL as an atomic update would.
+ */
 function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
   const time = exactTime(wallNow());
   if (way !== 'read' && way !== 'plain read') return time;

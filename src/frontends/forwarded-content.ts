@@ -39,8 +39,8 @@ export function unpacked<Head extends object>(content: Uint8Array): ForwardedCon
 }
 
 /**
- * The home region of these keys, given by their names in the store; undefined if it is this region. Throws `BAD_REQUEST` if the
- * keys have different home regions.
+ * The home region of these keys, which executes their writes; undefined if that is the local region. `keys` are store-level keys. Throws
+ * `BAD_REQUEST` if the keys have different home regions.
  */
 export function homeAwayOf(node: NodeApi, keys: readonly Uint8Array[]): string | undefined {
   const { home } = node.members.regions;

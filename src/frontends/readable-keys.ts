@@ -16,7 +16,10 @@ import { clientLimits } from './client-limits.ts';
 /** The positions at which a long scan may stop, as a mask for the upper half of a token. */
 const roundPositions = 0xfff00000;
 
-/** A page of about `limit` keys that pass `isShown`. Its `next` depends only on those keys, unless the time limit was reached. */
+/**
+ * Returns a page of about `limit` keys that pass `isShown`. Its cursor `next` depends only on those keys, unless the time limit was
+ * reached.
+ */
 export async function scanReadable(
   node: Pick<NodeApi, 'scan'>,
   request: ScanRequest & { readonly isShown: (entry: KeyEntry) => boolean },

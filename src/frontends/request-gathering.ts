@@ -1,8 +1,8 @@
 /**
  * Batches the reads and writes of all connections within one tick of the event loop, and passes them to the node together.
  *
- * A pipeline arrives in one piece, and a busy node finds many connections with input. One RPC to each peer then carries all their
- * requests. This adds no latency, since RPCs are sent at the end of the tick anyway.
+ * A client's pipelined requests arrive together, and on a busy node many connections have input in the same tick. One RPC to each peer then
+ * carries all their requests. This adds no latency, since RPCs are sent at the end of the tick anyway.
  */
 
 import { limits } from '../core/limits.ts';
@@ -15,14 +15,11 @@ import {
 } from '../replica/requests/client-request.ts';
 import type { ReadOutcome } from '../replica/requests/request-outcomes.ts';
 
-/** Copied because `limits` has so many fields that each look-up takes as long as the rest of `read`. */
+/** Cached in a constant: `limits` has so many fields that one property lookup takes as long as the rest of `read`. */
 const { keysAtOnceMax } = limits;
 
 interface Gathered {
-  /**
-   * Called when the node threw. A write may then have been stored or not. Does nothing if the request has its outcome
-   * already.
-   */
+  /** Called if the node threw an exception. The outcome of a write is then unknown. Does nothing if the request has already completed. */
   onThrown(error: unknown): void;
 }
 

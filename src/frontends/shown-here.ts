@@ -1,7 +1,7 @@
 /**
- * Delays the reply to a forwarded write until the write has replicated to this region, so that the client never reads an older
- * value afterwards. The home region sends the record with the reply or before it, so the wait is usually negligible. If the record
- * does not arrive, the reply is sent anyway after `shownHereMsMax`.
+ * A write is forwarded to its key's home region. This module delays the reply until the write has replicated back to this region, so that
+ * the client never reads an older value afterwards. The home region sends the record with the reply or before it, so the wait is usually
+ * negligible. If the record does not arrive, the reply is sent anyway after `shownHereMsMax`.
  */
 
 import { compareDots, type Dot } from '../core/record/dot.ts';
@@ -14,7 +14,7 @@ import { clientLimits } from './client-limits.ts';
 export interface ChangedKey {
   /** Its name in the store. */
   readonly key: Uint8Array;
-  /** Undefined for a key that was deleted from its key group, which leaves no version. */
+  /** Undefined for a key that was deleted from its key group (keys stored in one record), since such a key leaves no tombstone. */
   readonly dot: Dot | undefined;
   readonly isGone: boolean;
 }

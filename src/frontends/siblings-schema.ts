@@ -1,5 +1,5 @@
 /**
- * The prefixes of keys that keep siblings, in a nodes file and in a request that changes them:
+ * The schema for the key prefixes that keep siblings (concurrent versions), in a nodes file and in a request that changes them:
  *
  *   "siblings": ["cart/", { "prefix": "profile/", "redis": "newest" }]
  */
@@ -45,7 +45,7 @@ export const siblingListSchema = z
   .array(entrySchema, { error: listError })
   .max(siblingPrefixesMax, { error: listError })
   .superRefine((entries, context) => {
-    // An invalid entry arrives untransformed, and too many would take quadratic time.
+    // Skip the check after earlier errors: invalid entries are not transformed, and an overlong list would take quadratic time.
     if (context.issues.length > 0) return;
     entries.forEach(({ prefix }, index) => {
       const other = entries.findIndex((each, at) => at !== index && prefix.startsWith(each.prefix));

@@ -24,7 +24,7 @@ export interface RefusedRequest {
   /** Undefined for an unknown user. */
   readonly user: string | undefined;
   readonly address: string;
-  /** Completes "… was refused: ". */
+  /** The text after "<user> was refused: " in the log message. */
   readonly reason: string;
 }
 
@@ -33,7 +33,7 @@ export interface Act {
   /** Undefined where there are no users. */
   readonly user: string | undefined;
   readonly address: string;
-  /** Completes "… asked for ". */
+  /** The text after "<user> asked for " in the log message. */
   readonly act: string;
 }
 

@@ -42,7 +42,7 @@ export class PasswordCheck {
   readonly #failures: FailureCount;
   /** Only this process can compute digests with this key, so the time of a comparison reveals nothing. */
   readonly #key = randomBytes(32);
-  /** The outcomes of earlier checks by the digest of name, stored hash and password, the oldest first. */
+  /** Cached results of password checks, oldest first. Each is a digest of the name, the stored hash and the password. */
   readonly #right = new Set<string>();
   readonly #wrong = new Set<string>();
   /** Running and queued checks, by address and digest. A client that opens many connections at once needs only one check. */
@@ -87,7 +87,7 @@ export class PasswordCheck {
       if (this.#checking.size >= clientLimits.loginsWaitingMax) return { kind: 'busy' };
       check = this.#queue
         .run(source, async () => {
-          // While this check waited, the same password may have been checked for another address, or this address blocked.
+          // While this check waited, the same password may have been checked for another address, or this address may have been blocked.
           if ((remembered() ?? blocked()) !== undefined) return;
           const isRight = (await isPassword(secret, hash)) && user !== undefined;
           remember(isRight ? this.#right : this.#wrong, digest);

@@ -20,9 +20,9 @@ export interface PasswordHash {
   readonly hash: Buffer;
 }
 
-/** As OWASP recommends for 16 MiB: a quarter of a second of one core. */
+/** OWASP's recommended scrypt parameters for 16 MiB of memory. One hash takes a quarter of a second on one core. */
 const usualCost: PasswordHash['cost'] = { ln: 14, r: 8, p: 5 };
-/** A file is refused if checking one of its hashes takes more memory, since any client can cause a check. */
+/** A users file is refused if checking one of its hashes takes more memory, since any client can cause a check. */
 const bytesMax = 256 * 1024 * 1024;
 const repetitionsMax = 16;
 const hashBytes = 32;
@@ -64,7 +64,7 @@ export function newToken(): string {
   return `mdt_${randomBytes(32).toString('base64url')}`;
 }
 
-/** The stored form of a token. Equal hashes are equal tokens, so users can be found by it. */
+/** The stored form of a token. The hash is unsalted, so it can be used to look up the token's user. */
 export function tokenHashOf(token: string): string {
   return `$sha256$${createHash('sha256').update(token).digest('base64').replaceAll('=', '')}`;
 }

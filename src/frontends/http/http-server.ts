@@ -4,7 +4,7 @@
  * It does not listen. The owner of the port inspects the first bytes of a connection, puts them back by
  * `unshift`, and passes the socket to `accept`. The listener must have `allowHalfOpen: true`, as that
  * of `node:http` does. A connection starts on the fast path for ordinary requests (`fast-path.ts`) and
- * moves to `node:http` with the first other request.
+ * moves to `node:http` at the first request that the fast path cannot parse.
  */
 
 import type { Server } from 'node:http';

@@ -11,9 +11,9 @@ import { TimeSlices } from '../time-slices.ts';
 export const jsonLimits = {
   /** Values and field names in a body: 1,000 updates with all their fields have 21,000. Each can cost a schema error. */
   valuesMax: 2 ** 15,
-  /** The same in a body of Redis commands: a pipeline of 250,000 `SET`s. Parsing it takes some tenths of a second. */
+  /** The same limit for a body of Redis commands: enough for a pipeline of 250,000 `SET`s. Parsing it takes some tenths of a second. */
   commandValuesMax: 2 ** 20,
-  /** Far more than any route takes. */
+  /** The maximum nesting depth, far more than any route needs. */
   depthMax: 32,
 } as const;
 
@@ -57,7 +57,7 @@ export function parseJson(bytes: Uint8Array, asText: JsonSurvey['inexact'] = [])
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 const [quote, backslash, comma, colon, minus, plus, dot] = Buffer.from('"\\,:-+.');
 const [openArray, closeArray, openObject, closeObject] = Buffer.from('[]{}');
-/** A double keeps any fifteen digits. */
+/** A double preserves any decimal number of up to fifteen significant digits. */
 const exactDigits = 15;
 
 class JsonScanner implements JsonSurvey {

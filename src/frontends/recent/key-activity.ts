@@ -56,12 +56,12 @@ export class KeyActivity {
     this.#wallNow = wallNow;
   }
 
-  /** Whether any key is open, so that `noteChange` is of use. */
+  /** Whether any key is open, in which case callers should call `noteChange`. */
   get isWatching(): boolean {
     return this.#watched.size > 0;
   }
 
-  /** A client has written the key of this token. */
+  /** Records that a client wrote the key with this token (the key's hash). */
   noteWriter({ high, low }: Token, client: string): void {
     const slot = low & (slots - 1);
     this.#high[slot] = high;

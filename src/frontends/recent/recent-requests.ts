@@ -19,7 +19,7 @@ export interface FinishedRequest {
   readonly name: string;
   /** The request's arguments, for operators: passwords are omitted, and long arguments are truncated. */
   readonly words: readonly Buffer[];
-  /** Set if the cluster has users: the sender, who alone sees the full `words`, and the redacted arguments for other users. */
+  /** Set if the cluster has users. Only `sender` may see the full arguments; other users see the redacted `words` given here. */
   readonly privacy?: { readonly sender: User | undefined; readonly words: readonly Buffer[] } | undefined;
   /** Its keys, as they are named in the store. */
   readonly keys: readonly Uint8Array[];

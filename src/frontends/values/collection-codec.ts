@@ -108,7 +108,7 @@ export function encodeCollection(
   return { value, contentType: collectionKinds[kind].contentType };
 }
 
-/** Whether a value in one piece claims to be a hash with fields that expire. */
+/** Whether the content type and format byte are those of a small hash with expiring fields. The rest is not validated. */
 export function isExpiringHash({ value, contentType }: StoredValue): boolean {
   return value[0] === expiringFormat && contentType === collectionKinds.hash.contentType;
 }

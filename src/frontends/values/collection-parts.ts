@@ -16,7 +16,7 @@ export interface CollectionPart extends StoredValue {
 
 type OfElements = Exclude<Collection, { readonly kind: 'stream' }>;
 
-/** One atomic update appends a part, and may write a page for each element. */
+/** Limits a part's size: an import appends each part in one atomic update, which may write a B+tree page for each element. */
 const partElementsMax = 5_000;
 const partBytesMax = 256 * 1024;
 const elementsAtOnce = 256;

@@ -14,7 +14,7 @@ import {
 } from './collection-codec.ts';
 import { Hash } from './collections/hash.ts';
 
-/** Throws `NOT_SUPPORTED` while a member may run a release that would drop the expiries of fields. */
+/** Throws `NOT_SUPPORTED` while some node may still run an older release, which would drop field expiries. */
 export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesFieldExpiries'>): void {
   if (storesFieldExpiries) return;
   throw new StoreError(
@@ -23,7 +23,7 @@ export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesF
   );
 }
 
-/** The hash of a value in one piece, if some of its fields expire. */
+/** Decodes a stored value if it is a small Redis hash with expiring fields; otherwise undefined. */
 export function expiringHashOf(stored: StoredValue): Hash | undefined {
   const hash = isExpiringHash(stored) ? decodeCollection(stored, Infinity) : undefined;
   return hash?.kind === 'hash' ? hash : undefined;

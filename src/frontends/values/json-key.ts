@@ -1,7 +1,7 @@
 /**
- * Keys in JSON. JSON text cannot hold every key: a key that is valid UTF-8 is `key`, any other is
- * `key_base64`. As the name of a property a key stands unchanged, or as `base64:…` when it is not UTF-8 or
- * itself begins with `base64:`, so that no two keys share a name.
+ * Keys in JSON. JSON text cannot hold every key: a key that is valid UTF-8 goes in the field `key`, and any other key in `key_base64`. A
+ * key that is used as a property name is written unchanged, unless it is not UTF-8 or itself begins with `base64:`. Such a key is written
+ * as `base64:…`, so that no two keys share a name.
  */
 
 import * as z from 'zod';

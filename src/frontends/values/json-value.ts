@@ -21,7 +21,7 @@ export interface ShownForm {
 
 export interface ShownValue extends StoredValue, ShownForm {}
 
-/** A value from a read. A large collection may come with its JSON, which was made in parts. */
+/** A value from a read. A large collection may already have its JSON, which was built incrementally. */
 export interface ReadValue extends StoredValue {
   readonly json?: Uint8Array | undefined;
 }
@@ -52,8 +52,7 @@ export function shownValueOf({ value, contentType, json: made }: ReadValue, acce
 
 /**
  * A hash is an object, a set or list an array, and a sorted set an array of `[member, score]` in its order.
- * Infinite scores are the strings `"inf"` and `"-inf"`. A stream is an object with its entries, marks and
- * groups.
+ * Infinite scores are the strings `"inf"` and `"-inf"`. A stream is an object with its entries, metadata and consumer groups.
  */
 export function jsonOf(collection: Collection): string {
   switch (collection.kind) {

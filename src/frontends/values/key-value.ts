@@ -56,9 +56,9 @@ export function decodeValue(stored: StoredValue): KeyValue {
  */
 export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValue | LaterTrees {
   if (value.kind === 'string') return encodeValue(value);
-  // Members of an older release would take a stream for a string.
+  // Nodes that run an older release would mistake a stream for a string.
   if (value.kind === 'stream' && treesFromBytes === Infinity) throw tooEarly();
-  // An element takes a byte at least.
+  // Each element takes at least one byte, so a collection with more elements than `treesFromBytes` cannot fit.
   if (!value.isLong && value.size <= treesFromBytes) {
     const stored = encodeCollection(value, treesFromBytes === Infinity ? undefined : Infinity);
     if (stored.value.length <= treesFromBytes) return stored;
@@ -67,8 +67,8 @@ export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValu
 }
 
 /**
- * Trees that are built lazily, which may need further pages. The object is also the `Change` that stores them. It is a class
- * because an object literal with a getter would live in V8's old generation, and keep its request alive there.
+ * A collection's trees, built on first use. Building them may require pages that are not loaded yet. The object is also the `Change` that
+ * stores them. It is a class because an object literal with a getter would live in V8's old generation, and keep its request alive there.
  */
 class LaterTrees implements StoredTrees {
   readonly kind = 'put-trees';

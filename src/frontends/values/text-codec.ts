@@ -2,8 +2,8 @@
  * Encodes and decodes a sequence of byte strings and whole numbers. The output is built as a latin1 string first, since one long
  * string is faster to build than many short arrays.
  *
- * A text is its length and that many bytes. Numbers have 7 bits a byte, lowest first; the top bit says that another byte
- * follows.
+ * A byte string is encoded as its length, followed by its bytes. Numbers are unsigned LEB128 varints: 7 bits per byte, lowest first, with
+ * the top bit set if another byte follows.
  */
 
 /** Bytes as a `latin1` string: usable as a map key, and cheap for many short values. */

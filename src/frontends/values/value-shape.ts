@@ -14,8 +14,8 @@ export interface ValueShape {
 }
 
 /**
- * Undefined for a value that is not a collection. `pages` are the pages of a large collection in a key group. A small hash is
- * counted without the fields that have expired by `nowMs`.
+ * Undefined for a value that is not a collection. `pages` is needed for a large collection in a key group (keys that are stored together in
+ * one record). A small hash is counted without the fields that have expired by `nowMs`.
  */
 export function shapeOf(
   { value, contentType, isTree }: Pick<Version, 'value' | 'contentType' | 'isTree'>,

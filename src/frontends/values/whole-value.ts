@@ -27,7 +27,7 @@ async function wholeValueOf(
 ): Promise<Uint8Array> {
   if (pages === undefined) return value;
   const { trees } = pages;
-  // The number of pages shows that a value is too large before they are all in memory.
+  // Use the page count to refuse an oversized value before its pages are loaded.
   const pagesIn = trees.reduce((sum, tree) => sum + tree.pages, 0);
   if (pagesIn * pageBytesMin > bytesMax) throw tooLong();
   const read = await withPages(pages, () => {
@@ -38,14 +38,14 @@ async function wholeValueOf(
   throw outOfReach();
 }
 
-/** The result of a read whose value can be shown. */
+/** The result of a read, with a value that is complete and can be sent to a client. */
 export type ShownRead =
   | Exclude<ReadOutcome, { readonly kind: 'found' }>
   | (Extract<ReadOutcome, { readonly kind: 'found' }> & { readonly version: Pick<ReadValue, 'json'> });
 
 /**
- * The result of a read, with all of a large collection in the form that `accept` names. JSON lacks the
- * fields that have expired by `nowMs`. Throws like `wholeValueOf`.
+ * Completes a read result: loads a large collection in full, in the format that `accept` requests. The JSON format omits hash fields that
+ * have expired by `nowMs`. Throws like `wholeValueOf`.
  */
 export async function withWholeValue(
   node: Pick<NodeApi, 'pagesOf'>,
@@ -62,7 +62,7 @@ export async function withWholeValue(
     return { ...outcome, version: { ...shown, value, json: Buffer.from(jsonOf(hash.hideExpired(nowMs))) } };
   }
   const pages = node.pagesOf(outcome);
-  // A stream is one object.
+  // A stream's JSON is a nested object, so it cannot be concatenated from parts.
   const isList = shownFormOf(contentType, accept).isJson && kinds.get(contentType) !== 'stream';
   if (pages === undefined || !isList) {
     return { ...outcome, version: { ...shown, value: await wholeValueOf(outcome, pages) } };

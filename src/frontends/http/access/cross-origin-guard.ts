@@ -16,7 +16,7 @@ import type { ErrorReply } from '../connection/error-reply.ts';
 /** Why this request is refused; undefined for non-browser clients, typed URLs and the node's own pages. */
 export function foreignPageFault(
   headers: IncomingHttpHeaders,
-  /** The configured names of a node that listens on the loopback only; undefined for any other node. */
+  /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   loopbackNames: readonly string[] | undefined,
 ): ErrorReply | undefined {
   const { host = '', origin, 'sec-fetch-site': site } = headers;
@@ -41,8 +41,8 @@ export function foreignPageFault(
 }
 
 /**
- * Whether a browser may have sent this request. A page cannot hide two facts: every browser sends `Accept-Language`, and no page
- * can add a `Sec-` header. Node's `fetch` sends `Sec-Fetch-Mode` without `Sec-Fetch-Site`.
+ * Whether a browser may have sent this request. The test relies on two facts that a page cannot change: every browser sends
+ * `Accept-Language`, and no page can add a `Sec-` header. Node's `fetch` sends `Sec-Fetch-Mode` without `Sec-Fetch-Site`.
  */
 export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true;

@@ -45,7 +45,7 @@ export function admitRequest(
 
   function judge(user: User | undefined): void {
     if (user !== undefined && isAllowed(user, permission, keysOf(target))) return serve(user);
-    // These paths hold keys and values.
+    // These paths contain keys and values, so only their prefix is logged.
     const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
     const reason = `${method} ${needed === undefined ? 'of no page' : path} without permission`;
     access.refused({ user: user?.name, address: remoteAddress, reason });
@@ -90,7 +90,7 @@ function hasBearer({ authorization = '' }: IncomingHttpHeaders): boolean {
 
 function authorizationOf({ method, requestHeaders }: KeyExchange, target: RequestTarget): string | undefined {
   const inQuery = authorizationIn(target);
-  // Otherwise any `_token` would unlock the login that a browser has cached.
+  // Prefer the URL's token. Otherwise a forged request with any `_token` would be authenticated by the browser's cached login.
   if (inQuery !== undefined && !hasBearer(requestHeaders) && mayBeForged(method, requestHeaders))
     return inQuery;
   return requestHeaders.authorization ?? inQuery;

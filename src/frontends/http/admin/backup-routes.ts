@@ -26,7 +26,7 @@ interface CopyOfStore {
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
-/** The copies in the data directory. */
+/** Manages the backup copies in the node's data directory. */
 export interface CopiesOfStore {
   make(copyTo: (path: string) => Promise<void>): Promise<CopyOfStore>;
   read(name: string, path: string, from: number): Promise<Uint8Array>;

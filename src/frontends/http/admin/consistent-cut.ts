@@ -4,9 +4,9 @@
  *
  *   POST /debug/backup/moment  {"to":"meet"}     whether this node has copied all but the log's tail
  *                              {"to":"hold"}     pauses transaction commits
- *                              {"to":"mark"}     the copy ends here, unless a later mark follows
+ *                              {"to":"mark"}     the copy ends here, unless another "mark" request follows
  *                              {"to":"release"}  resumes commits; false if they had resumed already
- *                              {"to":"finish"}   the copy may end at the last mark
+ *                              {"to":"finish"}   completes the copy, up to the position of the last "mark"
  *
  * Each request goes to all nodes before the next request is sent. The pause expires after `?hold_ms=`, in case the backup command
  * has died.

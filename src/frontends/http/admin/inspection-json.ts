@@ -1,6 +1,6 @@
 /**
- * Records as JSON, in the format of the Go demo from which this project grew. `ts` is the dot's wall milliseconds, `counter`
- * orders versions within the same millisecond, and `writer_id` is the node that assigned the timestamp.
+ * Records as JSON, in the format of the Go demo from which this project grew. `ts` is the version's wall-clock time in milliseconds,
+ * `counter` orders versions within the same millisecond, and `writer_id` is the node that assigned the timestamp.
  */
 
 import { nodeOfActor } from '../../../core/record/dot.ts';

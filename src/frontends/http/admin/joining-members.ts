@@ -73,8 +73,8 @@ function refuseAddress(
 }
 
 /**
- * Replicas of a key go to different zones. If each node is its own zone, so is the new node. If operators have named the zones,
- * they must name the new node's zone too.
+ * Replicas of a key go to different zones. If every member's zone is its own node id, the new node's zone is its id too. If operators have
+ * named the zones, they must name the new node's zone too.
  */
 function zoneFor(
   { members }: ClusterRecord,

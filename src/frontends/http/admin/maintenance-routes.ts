@@ -2,8 +2,8 @@
  * Maintenance on an operator's request. `POST /debug/repair`, `/debug/scrub` and `/debug/compact` start
  * a task and answer at once; `GET` of the same path returns its progress and result.
  *
- * A repair compares records with every other replica that is up, in both directions, even where the sums
- * already match. `{}` covers all partitions, `{"partition": 5}` or `{"key": "cart/1"}` one of them.
+ * A repair compares records with every other replica that is up, in both directions, even where the Merkle hashes
+ * already match. `{}` covers all partitions, `{"partition": 5}` or `{"key": "cart/1"}` covers a single partition.
  * Only one task of each kind runs at a time.
  */
 

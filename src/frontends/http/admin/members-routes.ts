@@ -2,8 +2,8 @@
  * `/cluster`: membership and partition ownership, and online changes to both.
  *
  * An operator stages membership changes ("wishes"), `GET /cluster/plan` shows which partitions they would move, and `POST
- * /cluster/apply` starts exactly that plan. The reply to a change is 202 with the new version of the cluster record. The change
- * completes automatically, however long the data takes to move; `GET /cluster` reports its progress.
+ * /cluster/apply` starts exactly that plan. The reply to a change is 202 with the new version of the cluster record (the agreed membership
+ * and settings). The change completes automatically, however long the data takes to move; `GET /cluster` reports its progress.
  *
  * The workers of a node join and leave together: a staged change for the node applies to all its workers.
  */
@@ -276,7 +276,7 @@ function workersOf({ members, removed = [] }: ClusterRecord, name: string): read
       `${name} is a worker of ${named.node}: name ${named.node}, since its workers join and leave together`,
     );
   }
-  // A member that was already removed can still be given up permanently.
+  // Include removed members, since an operator can still declare them permanently lost (`/cluster/give-up`).
   const workers = [...members, ...removed].filter((member) => member.id === name || member.node === name);
   return workers.length === 0 ? [name as NodeId] : workers.map((member) => member.id);
 }

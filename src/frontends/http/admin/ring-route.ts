@@ -1,4 +1,4 @@
-/** `GET /ring`: where the replicas of each partition are, for clients that send a request to a replica of its key. */
+/** `GET /ring`: lists each partition's replicas, so that clients can send a request directly to a replica of its key. */
 
 import type { Ring } from '../../../client/ring.ts';
 import type { MembersApi, NodeApi } from '../../../replica/node-api.ts';

@@ -1,4 +1,4 @@
-/** Checks the Redis commands of a JSON body, and converts their arguments to bytes. Long lists yield to the event loop. */
+/** Checks the Redis commands of a JSON body, and converts their arguments to bytes. Yields to the event loop on long lists. */
 
 import { clientLimits } from '../../client-limits.ts';
 import { TimeSlices } from '../../time-slices.ts';
@@ -8,7 +8,7 @@ export type ParsedCommand = readonly Buffer[] | string;
 
 /** The arguments that a route takes. */
 export interface ArgumentForm {
-  /** Completes "must be …". */
+  /** The text after "it must be" in the error for an invalid argument. */
   readonly allowed: string;
   /** The bytes of a value that is neither a string nor a number; undefined if it is not allowed. */
   readonly otherBytes: (value: unknown) => Buffer | undefined;

@@ -1,6 +1,6 @@
 /**
- * Converts replies from RESP2 to JSON, piece by piece: as objects and one string, the replies to a request could take many times
- * their size on the heap, and stall the node.
+ * Converts replies from RESP2 to JSON, piece by piece. Building objects and one JSON string instead could take many times the size of the
+ * replies on the heap, and stall the node.
  *
  * An integer beyond 2^53 becomes a string, since most JSON parsers would round it.
  */
@@ -49,7 +49,7 @@ export class ReplyReader {
 
   /** Reads the next reply. A script can nest arrays deeply, so there is no recursion. */
   *json(form: ReplyForm): JsonPieces {
-    /** The items that each open array still lacks. */
+    /** The number of items still to be read in each open array. */
     const lacking: number[] = [];
     do {
       const type = this.nextType;

@@ -2,7 +2,7 @@
  * `/redis`: the REST protocol of `@upstash/redis`, for edge functions and other clients that cannot open a Redis connection.
  *
  *   POST /redis                  ["SET","cart/1","apples"]        {"result":"OK"}
- *   GET  /redis/set/cart%2F1/apples?EX=60                         the same; a body is one more argument, before the query's
+ *   GET  /redis/set/cart%2F1/apples?EX=60                         the same; a body is inserted before the query arguments
  *   POST /redis/pipeline         [["INCR","a"],["GET","b"]]       [{"result":1},{"result":null}]
  *   POST /redis/multi-exec       the same as one transaction
  *   GET  /redis/subscribe/news   server-sent events, each as `data: message,news,hello`
@@ -86,7 +86,7 @@ export function redisRoutes(redis: CommandsByHttp, streams: MessageStreams): rea
     routeWithCommands('POST /redis/multi-exec', commands, bodyBytesMax, async ({ body, reply }) => {
       const calls = allValid(await parseCommands(listOfCommands(body), argumentForm));
       const results = await run(reply, calls, { areTogether: true });
-      // A transaction that is refused has one error for all.
+      // A refused transaction returns a single error instead of one reply per command.
       if (results.isError) return await answerOne(results);
       results.enterArray();
       return await answerOf(200, arrayJson(results.each(calls)));
@@ -152,7 +152,7 @@ function wordsOfQuery(query: string): Words {
 
 let answers = 0;
 
-/** Clients echo the last `Upstash-Sync-Token` to read their own writes. Here reads do so anyway, and the token is only a counter. */
+/** Clients echo the last `Upstash-Sync-Token` to read their own writes. This store needs no token for that, so it sends a plain counter. */
 async function answerOf(status: number, json: JsonPieces): Promise<Answer> {
   return {
     status,

@@ -31,7 +31,7 @@ export interface BodyReply {
   readonly clientConnection: { receiving(body: PendingBody | undefined): void } | undefined;
 }
 
-/** Every growth copies the body and clears new memory, by far the largest cost of a large body. */
+/** The factor is large because growing the buffer (copying, and zeroing new memory) dominates the cost of receiving a large body. */
 const announcedGrowthFactor = 8;
 const noBytes = new Uint8Array(0);
 

@@ -3,8 +3,8 @@
  *
  * A client may send any number of requests without waiting (RFC 9112, §9.3.2). Reads run concurrently, but a write runs alone, so
  * that a pipelined GET sees the PUT before it. One socket read can hold two thousand GETs of 8 MiB values. So a request starts only
- * if the connection's output cap leaves space for a maximum-size value per running request, and the cap holds before any value is
- * fetched. Other requests are held, and the socket is not read until they have started.
+ * if the connection's output cap leaves space for a maximum-size value per running request. This enforces the cap before any value is
+ * fetched. Other requests are held (queued), and the socket is not read until they have started.
  *
  * A client that reaches the cap and reads nothing for `readStallMs` is disconnected.
  */
@@ -292,7 +292,8 @@ function failIncomplete(body: PendingBody, error: ErrorReply): void {
 }
 
 /**
- * Sends an error as a complete reply, or a raw text, and closes the connection without losing it. Later calls do nothing.
+ * Sends an error as a complete reply, or a raw text, and closes the connection in a way that lets the client still read the reply. Later
+ * calls do nothing.
  *
  * Closing a socket with unread input makes the kernel send a reset, which can overtake the reply. So
  * only the sending side is closed at first, and input is discarded until the client closes too, or

@@ -2,7 +2,7 @@
  * Renders an error for a client: JSON with a stable `code`, or one plain line,
  * under the HTTP status of the code.
  *
- * A 4xx is a plain line unless the client's `Accept` names JSON. 503 and 507 are for programs that retry, so
+ * A 4xx is a plain line unless the client's `Accept` names JSON. 503 and 507 are mostly handled by programs that retry, so
  * they are JSON unless the client prefers text. `docs/reference/errors.md` lists the meaning of each code.
  */
 

@@ -32,7 +32,7 @@ interface OpenStream {
   unsentBytes: number;
 }
 
-/** The open streams. One timer serves all. */
+/** The open streams, which share one keep-alive timer. */
 export class EventStreams {
   readonly #observer: Observer;
   readonly #budget: HeapBudget;

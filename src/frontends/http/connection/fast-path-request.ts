@@ -1,13 +1,14 @@
 /**
- * Parses ordinary requests: one complete `/kv` request in one packet, whose headers do not affect its framing. Almost all client
- * traffic has this form.
+ * Parses "ordinary" requests for the fast path: a complete `/kv` request in a single packet, with only well-known headers. Almost all
+ * client traffic has this form.
  *
  * This is not a general HTTP parser and must not become one. It declines anything that it is not certain about: a body in several
  * packets, a transfer coding, an unusual header, a pipelined request, malformed input. `node:http` then parses the packet, so
  * strict rules here refuse no client. The two parsers cannot disagree about where a request ends: a request accepted here has at
  * most one `Content-Length` and ends with the packet (RFC 9112, §6.3).
  *
- * Clients repeat their headers from request to request, so a header block is parsed once and then compared.
+ * Clients repeat their headers from request to request, so a header block is parsed once, and the result is reused while later requests
+ * have the same block.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';

@@ -2,7 +2,7 @@
  * The fast path for ordinary requests: reads the `/kv` requests of one connection directly from its
  * packets and answers on its socket, without the objects that `node:http` makes for each.
  *
- * It serves one request at a time, and only ordinary ones (`fast-path-request.ts`). The first other packet
+ * It serves one request at a time, and only ordinary ones (`fast-path-request.ts`). The first packet that is not such a request
  * moves the connection to `node:http` permanently, once the current reply has been written to the socket.
  * So pipelining, large and chunked bodies, `Expect`, other routes, and every refusal of malformed input
  * are left to `node:http`. Measured: this saves half of the coordinator's cost of a small GET.

@@ -54,8 +54,8 @@ export interface GuardedServer {
 }
 
 /**
- * Creates a server that enforces the limits. Ordinary requests go to `plain.serve`. The first other request moves its connection to
- * `node:http` permanently, and from then on its requests go to `context.serve`, in order.
+ * Creates a server that enforces the limits. Simple `/kv` requests take the fast path (fast-path.ts) to `plain.serve`. The first request of
+ * any other kind moves its connection to `node:http` permanently, and from then on its requests go to `context.serve`, in order.
  */
 export function createGuardedServer(
   context: ConnectionContext,
@@ -154,7 +154,7 @@ export function createGuardedServer(
     clearTimeout(ending);
     clearTimeout(bound);
     closed = true;
-    // Stops the timeout check. The callback ignores the error that the server never listened.
+    // Stops the timeout check. The callback ignores the error that `close` reports for a server that never listened.
     server.close(() => {});
   }
 

@@ -13,9 +13,9 @@ const mebibyte = 2 ** 20;
 
 /** Estimates in bytes. */
 export const heapCosts = {
-  /** The text and the strings parsed from it, some with two bytes for a character. */
+  /** Per byte of JSON: the text itself and the strings parsed from it, which may take two bytes per character. */
   jsonByte: 3,
-  /** The parsed value, and its share of a command and its reply. */
+  /** Per JSON value: the parsed value, and its share of a command and its reply. */
   jsonValue: 320,
   stream: 16_384,
   /** A key or channel of a stream, in addition to its bytes. */
@@ -31,14 +31,14 @@ export class HeapBudget {
   readonly #holders: string;
   #bytes = 0;
 
-  /** `holders` names what is charged, in the plural. */
+  /** `holders` is a plural noun for error messages, such as "event streams". */
   constructor(bytesMax: number, holders: string) {
     this.#bytesMax = bytesMax;
     this.#holders = holders;
   }
 
   /**
-   * Returns the function that releases the bytes; only its first call counts. Throws `VALUE_TOO_LARGE` if they can never fit, and
+   * Reserves `bytes`, and returns an idempotent function that releases them. Throws `VALUE_TOO_LARGE` if they can never fit, and
    * `OVERLOADED` if they do not fit now.
    */
   charge(bytes: number): () => void {

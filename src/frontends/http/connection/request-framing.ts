@@ -1,7 +1,7 @@
 /**
  * Checks the framing of every request before its path is looked at.
  *
- * A proxy in front may read an ambiguous request as another one (request smuggling; RFC 9112, §3.2 and §6.1).
+ * A proxy in front may parse an ambiguous request differently from this server (request smuggling; RFC 9112, §3.2 and §6.1).
  * The parser of `node:http` refuses a `Content-Length` beside a `Transfer-Encoding`, and bare line feeds. It
  * accepts two `Host` headers, a `Host` without a valid name, codings stacked under `chunked`, and chunks from
  * HTTP/1.0, so these are refused here. The connection is closed after such a request.

@@ -116,7 +116,7 @@ export const figuresSchema = z.object({
   id: z.string(),
   /** The node's release; older releases omit it. */
   program: z.string().optional(),
-  /** Client requests for keys served since the start, and the uptime. */
+  /** The number of key requests served since the node started. `running_ms` is the uptime. */
   operations: z.number(),
   running_ms: z.number(),
   /** The load of the last minutes; older releases omit it. */

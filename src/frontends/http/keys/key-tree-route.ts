@@ -114,7 +114,8 @@ function addFirstLevel(
   { branches, isComplete }: BranchList,
   mayRead: (name: Uint8Array) => boolean,
 ): Pick<TreePage, 'more_branches'> {
-  // The index has the branches of each database, which is itself a branch here.
+  // The index lists branches per Redis database. This route shows each database's key prefix as one branch, so cut each name after its
+  // first segment.
   const readable = branches
     .filter(({ name }) => mayRead(name))
     .map(({ name, keys }) => ({ name: name.subarray(0, segmentEnd(keyBytes(name), 0)), keys }));
@@ -130,7 +131,7 @@ function addFirstLevel(
   return { more_branches: !isComplete || all.length > branchesMax };
 }
 
-/** Sorts keys into branches, or lists all that a search has found. */
+/** Groups keys into branches. A search by pattern or type lists all matching keys instead. */
 async function addKeys(
   node: NodeApi,
   { keys, branches }: FoundKeys,

@@ -1,10 +1,10 @@
 /**
  * `GET /keys`: the keys of the cluster, a page at a time, in no useful order.
  *
- * Like a read, a page needs R replicas of its partitions. Its `cursor` is the token at which the next page begins, and within a key
- * group the last listed key, so it is valid on every node and never expires. A key that exists throughout the scan is listed once.
- * With a prefix, many pages may be empty. For a user who may read only some keys, a page ends at a readable key; see
- * `readable-keys.ts`.
+ * Like a read, a page needs R replicas of its partitions. Its `cursor` is the token (key hash) at which the next page begins. If the page
+ * ends inside a key group, whose keys share a token, the cursor also holds the last listed key. So a cursor is valid on every node and
+ * never expires. A key that exists throughout the scan is listed once. With a prefix, many pages may be empty. For a user who may read only
+ * some keys, a page ends at a readable key; see `readable-keys.ts`.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';

@@ -54,7 +54,7 @@ const noKey = new Uint8Array(0);
 interface KeyUpdate extends KeyChange {
   readonly isMet: (held: HeldValue | undefined) => boolean;
   readonly hasCondition: boolean;
-  /** Counts from the attempt that applies the update. */
+  /** The TTL starts at the attempt that applies the update, not when the request arrives. */
   readonly ttlMs: number | undefined;
 }
 

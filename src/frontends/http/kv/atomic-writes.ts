@@ -39,7 +39,7 @@ export type AgreedWrite = Partial<Agreement> & {
 interface Answer {
   readonly isMet: boolean;
   readonly isThere: boolean;
-  /** The number that an addition leaves, as text. */
+  /** The result of an addition, as text. */
   readonly sum?: string;
   /** Why the condition failed, if the version alone does not explain it. */
   readonly reason?: string;
@@ -165,8 +165,8 @@ function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
 }
 
 /**
- * The version that an earlier attempt created. Updates in one batch share the dot of their attempt, and the last update keeps it.
- * Any other update gets a lower dot, which matches no stored value.
+ * The version id (dot) to report for a write that an earlier attempt already applied. All updates in a batch share the attempt's dot, but
+ * only the last update's value is stored under it. Any other update reports a lower dot, which matches no stored value.
  */
 function versionOf(attempt: Dot, held: HeldValue | undefined, { kind, request }: AgreedWrite): Dot {
   if (held === undefined || !held.isVersion(attempt)) return attempt;

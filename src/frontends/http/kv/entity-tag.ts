@@ -1,5 +1,5 @@
 /**
- * Converts a version's dot to an HTTP entity tag (RFC 9110, §8.8.3) and back.
+ * Converts a version id (a "dot": timestamp, counter and writer) to an HTTP entity tag (RFC 9110, §8.8.3) and back.
  *
  * The tag is strong: one dot names one version, and a version's bytes never change. A client returns a
  * tag as `X-Causal-Context` to make its next write win over the version it saw.

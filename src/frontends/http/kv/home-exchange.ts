@@ -1,6 +1,6 @@
 /**
- * Forwards HTTP requests to the key's home region, and relays the reply unchanged. The home region serves them like requests from
- * its own clients.
+ * Forwards HTTP requests to the key's home region (the region that executes its writes), and relays the reply unchanged. The home region
+ * serves them like requests from its own clients.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';

@@ -58,7 +58,7 @@ export interface KeyExchange {
    * start. It is still answered, since it may be listening (RFC 9112, §9.6).
    */
   readonly isGone: boolean;
-  /** The deadline from `X-Counts-Until`: a write gets no later timestamp. */
+  /** The client's deadline from `X-Counts-Until`. A write is never given a timestamp after this deadline. */
   readonly waitsUntilMs: number | undefined;
   /**
    * Receives a body that has not arrived yet. Throws `VALUE_TOO_LARGE` if its

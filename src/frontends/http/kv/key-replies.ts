@@ -112,7 +112,10 @@ export function refuseWrite(reply: KeyExchange, error: unknown, sent: boolean): 
 
 const noBody = new Uint8Array(0);
 
-/** Receives the body of a write if `room` is given, then calls `write`, which applies it and replies. Never rejects. */
+/**
+ * Receives the body of a write if `room` (the memory budget for bodies) is given, then calls `write`, which applies it and replies. Never
+ * rejects.
+ */
 export async function answerWrite(
   reply: KeyExchange,
   room: BodyRoom | undefined,

@@ -5,9 +5,9 @@
  *   GET     200 or 404               R replicas answered; 304 when `If-None-Match` names the version
  *   HEAD    like GET, without a body
  *   DELETE  204                      also for a key that never existed
- *   POST    200                      the sum after `?add=`; 204 for items (`range-exchange.ts`)
+ *   POST    200                      the sum after `?add=`; 204 for appending to a collection (`range-exchange.ts`)
  *
- * Every outcome carries `ETag` (the version's dot), `X-Replicas-Answered` and `X-Replicas-Required`. A
+ * Every outcome carries `ETag` (the version id), `X-Replicas-Answered` and `X-Replicas-Required`. A
  * proxy may keep a value, but must revalidate it before each use. A client that returns an `ETag` as
  * `X-Causal-Context` makes its next write win over that version.
  *
@@ -234,7 +234,7 @@ export class KeyHandler {
     void answerWrite(reply, undefined, () => writeAgreed(this.#options, reply, write));
   }
 
-  /** A put fills in the value; reads and deletes don't use it. */
+  /** Parses the key and options of a request. `value` is left empty: a PUT sets it later, and reads and deletes don't use it. */
   #requestOf(
     reply: KeyExchange,
     target: RequestTarget,
@@ -334,7 +334,7 @@ function sendRead(reply: KeyExchange, outcome: ShownRead): void {
   sendValue(reply, version, replicaHeaders(outcome), (tags) => isNamed(outcome, tags));
 }
 
-/** Whether a list of tags matches the value, including the dot that the value had before a consensus rewrite. */
+/** Whether a list of tags matches the value, including the version id that the value had before a consensus round rewrote it unchanged. */
 function isNamed({ version, record }: Extract<ReadOutcome, { kind: 'found' }>, header: string): boolean {
   if (namesVersion(header, version.dot)) return true;
   return record !== undefined && dotsOfEntityTags(header)?.some((dot) => isValueOf(record, dot)) === true;

@@ -33,7 +33,7 @@ type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
 /** The outcome of an append. `there`: already appended. `other`: the key does not hold the preceding items. */
 type Added = 'added' | 'there' | 'other';
 
-/** Items that a client adds. */
+/** A chunk of a collection that a client sends to be appended. */
 interface SentPart {
   readonly part: Collection;
   readonly place: { readonly start: number; readonly end: number };

@@ -19,7 +19,7 @@ export interface KeyRequestOptions {
   readonly timeoutMs?: number;
   /** Wall milliseconds from which the value counts as deleted. */
   readonly expiresAtMs?: number;
-  /** The TTL from which `expiresAtMs` follows by this node's clock. An atomic update recomputes the expiry. */
+  /** The requested TTL. `expiresAtMs` was computed from it with this node's clock. An atomic update recomputes the expiry. */
   readonly ttlMs?: number;
   /** The number that a POST adds to the value. */
   readonly add?: WholeNumber;

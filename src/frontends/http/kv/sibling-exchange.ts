@@ -3,7 +3,7 @@
  *
  *   GET     200 with the only value, or 300 with all of them: as JSON, or as the parts of `multipart/mixed`
  *   PUT     204; replaces the siblings that `X-Causal-Context` covers, and keeps the rest
- *   DELETE  204; deletes the siblings that `X-Causal-Context` covers, or all that this node reads now
+ *   DELETE  204; deletes the siblings that `X-Causal-Context` covers, or without it all that a read finds now
  *
  * Each reply has the `X-Causal-Context` for the client's next write. Conditions and `?add=` need a single value, so they are
  * refused.

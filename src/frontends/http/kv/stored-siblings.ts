@@ -16,7 +16,7 @@ import type { PutRequest } from '../../../replica/requests/request-outcomes.ts';
 import type { FormerWriter } from './unless-newer.ts';
 import type { KeyExchange } from './key-exchange.ts';
 
-/** Whether a request asks for the stored form, which all keys have. */
+/** Whether a request reads or restores the raw stored value. This applies to any key, with or without siblings. */
 export function isAboutStored({ method, requestHeaders }: KeyExchange): boolean {
   const { accept, 'x-unless-newer-than': former } = requestHeaders;
   return method === 'GET' || method === 'HEAD'
@@ -35,8 +35,8 @@ export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRe
     ...(contentType === siblingsType ? { isKnownTo: (held) => isKnownTo(held, value) } : {}),
     put: (request) => {
       if (contentType === siblingsType) return node.put(withContext(request));
-      // A plain value must become a sibling like any other write, or this node's next write would replace it without having seen
-      // it.
+      // Store a plain value as a sibling. Otherwise this node's next write would overwrite it, although that write's causal context does
+      // not cover it.
       const { context: _context, writtenAs: _writtenAs, ...write } = request;
       return siblings.write(write);
     },
@@ -52,7 +52,10 @@ function isKnownTo(held: StoredRecord, value: Uint8Array): boolean {
   return equalBytes(encodeSiblings(joinStates(state, arriving)), encodeSiblings(state));
 }
 
-/** Restores stored siblings to a plain key: one sibling becomes the value, none deletes the key, and several are refused. */
+/**
+ * Restores stored siblings to a plain key: a single sibling becomes the value, an empty list deletes the key, and several siblings are
+ * refused.
+ */
 function plainWriterOfSiblings(node: NodeApi): FormerWriter {
   return {
     get: (request) => node.get(request),
@@ -70,7 +73,10 @@ function plainWriterOfSiblings(node: NodeApi): FormerWriter {
   };
 }
 
-/** The node refuses a context from the future, which would hide later writes. */
+/**
+ * Sets the request's context to the latest timestamp in the siblings' causal context. The node then refuses the write if that timestamp is
+ * in the future, where it would hide later writes.
+ */
 function withContext(request: PutRequest): PutRequest {
   const latest = latestSeen(decodeSiblings(request.value)?.seen ?? new Map());
   if (latest === undefined) throw badRequest(`the value is not of the type ${siblingsType}`);

@@ -3,8 +3,9 @@
  * counts as a version.
  *
  * The key is read first. Then the version is written with a timestamp a few seconds in the past, so that it loses to any write that
- * comes in between. Its dot encodes its original age (core/record/former-dot.ts), so the newer version of two imports wins in
- * either order. Unlike a conditional write under consensus, this does not slow down later writes to the key.
+ * comes in between. Its new version id (dot) also encodes its original timestamp (core/record/former-dot.ts), so if two imports write the
+ * same key, the originally newer version wins, whichever import runs first. Unlike a conditional write under consensus, this does not slow
+ * down later writes to the key.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -31,7 +32,7 @@ export type FormerOutcome =
   | ({ readonly kind: 'same'; readonly dot: Dot | undefined } & Replicas);
 
 export interface FormerWriter extends Pick<NodeApi, 'get' | 'put' | 'delete'> {
-  /** Whether the key has the value already. Without it, the later time wins. */
+  /** Whether the stored record already includes the restored value. If this function is omitted, the later timestamp wins. */
   readonly isKnownTo?: (held: StoredRecord) => boolean;
 }
 
@@ -69,7 +70,7 @@ export async function writeFormer(
   return isDelete ? node.delete(write) : node.put(write);
 }
 
-/** For a consensus version: a dot with the timestamp at which the value was first written. */
+/** For a version written through consensus: a version id with the timestamp at which the value was first written. */
 function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): Dot | undefined {
   const time = record?.history?.written;
   return time && { ...time, actor: '' };

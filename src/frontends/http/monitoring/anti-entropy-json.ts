@@ -1,6 +1,6 @@
 /**
- * `/debug/ae`: anti-entropy status. The fields of the Go demo come first, then the state of each other replica, and whether this
- * node vouches for its partitions.
+ * `/debug/ae`: anti-entropy status. The first fields are kept for compatibility with this project's predecessor, a demo written in Go. The
+ * others show the state of each other replica, and whether this node may have lost acknowledged writes in any partition (`evidence`).
  */
 
 import { textOfToken } from '../../../core/ring/token.ts';

@@ -92,7 +92,7 @@ function figuresOf(node: NodeApi, recent: RecentFigures): MemberFigures {
     remarks: [
       ...(health.ok ? [] : [`${id}: ${health.message}`]),
       ...loadRemarks(id, load),
-      // A stalled tombstone floor is not urgent, so only `status` reports it.
+      // A stalled tombstone GC watermark (`floor`) is not urgent, so only `status` reports it.
       ...healingRemarks(id, lasting, undefined),
       ...hintRemarks(id, { count: hints.count, last_error: hints.lastError }),
     ],

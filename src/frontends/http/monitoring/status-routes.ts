@@ -1,8 +1,8 @@
 /**
  * Status routes for operators, load balancers and monitors: `/health`, `/ready`, `/metrics` and `/debug/*`.
  *
- * Routes that the Go demo also has keep its names. Each route shows this node's own view at the time of the request. Only
- * `/debug/why` and `/spare` query other members too.
+ * Routes inherited from this project's predecessor, a demo written in Go, keep their original names. Each route shows this node's own view
+ * at the time of the request. Only `/debug/why` and `/spare` query other members too.
  */
 
 import type { NodeId } from '../../../core/config.ts';
@@ -159,7 +159,7 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
   return {
     kv_snapshot: paths.snapshot,
     kv_wal: paths.log,
-    // Snapshots follow the growth of the log, so there is no tick.
+    // Snapshots follow the growth of the log, not a timer, so the interval is always 0.
     snapshot_tick: 0,
     wal_bytes: status.logBytes,
     wal_ops: status.logEntries,
@@ -186,7 +186,7 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
   };
 }
 
-/** The tombstone floor of each partition. */
+/** The tombstone GC watermark ("floor") of each partition. */
 export function floorJson(status: FloorStatus): Record<string, unknown> {
   return {
     promise_ms: status.promiseMs,

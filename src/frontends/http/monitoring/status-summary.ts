@@ -1,5 +1,6 @@
 /**
- * Builds the table cells and remarks of `mini-dynamo status` from a node's debug routes: repair, tombstone floor, peers and load.
+ * Builds the table cells and remarks of `mini-dynamo status` from a node's debug routes: repair, tombstone floor (the GC watermark for
+ * tombstones), peers and load.
  */
 
 import * as z from 'zod';
@@ -57,7 +58,7 @@ export function floorCell(page: FloorPage | undefined, nowWallMs: number): strin
   return oldest === 0 ? 'none' : formatDuration(nowWallMs - oldest);
 }
 
-/** `yes` if this node vouches for all that it owns, else `no` with the reason. */
+/** `yes` if this node has lost no acknowledged write in any of its partitions (it "vouches" for them), else `no` with the reason. */
 export function vouchesCell(page: AntiEntropyPage | undefined): string {
   if (page === undefined) return nothing;
   return page.evidence.complete ? 'yes' : `no (${page.evidence.cause ?? 'unknown'})`;

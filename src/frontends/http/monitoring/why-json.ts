@@ -12,7 +12,7 @@ import { digestJsonOf } from '../admin/inspection-json.ts';
 import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
 import { cameOf, verdictOf, type WhyFields } from './why-sentences.ts';
 
-/** A key in a key group is stored in the group's record, so the trace describes that record. */
+/** The keys of a key group are stored together in one record. For such a key, the trace describes that record. */
 export function whyJson(
   key: Uint8Array,
   trace: KeyTrace,

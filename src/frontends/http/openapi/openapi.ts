@@ -157,7 +157,7 @@ function responsesOf(path: string, { answer, status = 200, others = {}, isProbe 
   };
 }
 
-/** A probe answers 503 with its usual body, unless the node refuses the request itself. */
+/** Adds the error schema to a health probe's 503 response: a 503 has the probe's usual body, or an error if the request was refused. */
 function withError(types: MediaTypes, error: object): MediaTypes {
   const { 'application/json': own } = types;
   const schema = own === undefined ? error : { anyOf: [own.schema, error] };

@@ -57,7 +57,7 @@ const settingsFields = {
   settings_agreed: z.array(z.string()).default([]),
   /** Key prefixes that have their own home region. */
   homes: z.array(z.object({ prefix: z.string(), home: z.string(), is_open: z.boolean() })).default([]),
-  /** Key groups whose older keys may still be stored outside the group. */
+  /** Key groups (keys stored in one record) that are still migrating: keys that predate the group may still be stored separately. */
   groups_taking_in: z.array(z.string()).default([]),
 };
 export const clusterSettingsSchema = z.object(settingsFields);

@@ -122,7 +122,7 @@ export const answerTable = {
     partitions_per_node: z.record(z.string(), z.number()),
     /** Removed members that may return, to hand over records that only they have. */
     removed: z.array(z.string()).default([]),
-    /** The placement of the key in the query. */
+    /** The replicas and fallback nodes of the key that the query names. */
     key: z.object({ owners: z.array(z.string()), fallbacks: z.array(z.string()) }).optional(),
   }),
   'GET /debug/scrub': runningJob,

@@ -13,9 +13,9 @@ export interface AnyCollection {
   /** The number of fields, members, items or entries. */
   readonly size: number;
   readonly isLong: boolean;
-  /** The content as trees, which a small collection builds on each call. */
+  /** The content as B+trees. A small collection builds them anew on each call. */
   readonly trees: readonly PageTree[];
-  /** The content in one piece, as collection-codec.ts stores it. */
+  /** The whole content serialized as a single value, in the format of collection-codec.ts. */
   readonly inOnePiece: OnePiece;
 }
 

@@ -1,4 +1,4 @@
-/** A tree of named values that a command is changing. Edits are collected, so that each page is rewritten once. */
+/** A B+tree that maps names to values, while a command is changing it. Edits are collected, so that each page is rewritten once. */
 
 import { noPages, PageTree, type KeyEdit } from '../../../core/pages/page-tree.ts';
 import type { Entry } from '../../../core/pages/page.ts';
@@ -11,7 +11,7 @@ export interface TreeRange {
   readonly end: number;
 }
 
-/** How keys are made of names. */
+/** How a name is converted to its key in the tree. */
 interface Keys {
   readonly keyOf: (name: Uint8Array) => Uint8Array;
   /** Where the name begins in its key. */
@@ -22,7 +22,7 @@ const itself: Keys = { keyOf: (name) => name, nameStart: 0 };
 /** Keys begin with a hash of the name. This spreads elements over the tree, and lets a scan resume at any hash. */
 export const hashedNames: Keys = { keyOf: keyOfName, nameStart: hashBytes };
 
-/** The maximum number of cached lookups, unless one command names more. */
+/** The maximum number of cached lookups, unless one call of `prepare` looks up more names. */
 const knownMax = 1_024;
 /** The number of entries that an iteration reads at a time. */
 const walkEntries = 1_024;
@@ -90,7 +90,7 @@ export class EditedTree {
     this.#known = new Map(names.map((name, at) => [name, { key: keys[at] ?? noValue, entry: entries[at] }]));
   }
 
-  /** The values of the first names that fit into `bytesMax` together, and at least one. */
+  /** Returns the values of these names in order, up to a total of `bytesMax`, but always at least one value. */
   getEach(names: readonly BinaryText[], bytesMax: number): (BinaryText | undefined)[] {
     this.prepare(names);
     const entries = names.map((name) => this.#find(name).entry);
@@ -130,8 +130,8 @@ export class EditedTree {
   }
 
   /**
-   * The first names and values of a range that fit into `bytesMax`, and at least one. `ahead` says that the caller will continue
-   * reading after the range.
+   * Returns a range's names and values in order, up to a total of `bytesMax`, but always at least one entry. `ahead` says that the caller
+   * will continue reading after the range.
    */
   slice(
     { start, end }: TreeRange,
@@ -164,7 +164,7 @@ export function* entriesIn(tree: PageTree, start = 0, end = tree.length): Genera
     yield tree.slice(from, Math.min(from + walkEntries, end), from + walkEntries < end ? 'ahead' : undefined);
 }
 
-/** How many of the first entries fit, at least one. */
+/** The number of leading entries whose values total at most `bytesMax`. The first entry always counts, however large it is. */
 function fittingIn(entries: readonly (Entry | undefined)[], bytesMax: number): number {
   let bytes = 0;
   const end = entries.findIndex((entry, index) => {

@@ -1,11 +1,11 @@
 /**
  * A hash: fields with their values. Fields may expire.
  *
- * The expiries are a sorted set beside the fields, so expired fields can be counted without reading them. Expired fields stay
+ * Field expiries are kept in a separate sorted set, so expired fields can be counted without reading them. Expired fields stay
  * stored until a write removes them, and `hideExpired` hides them. Without that call, as in exports, all fields are visible.
  *
- * Once every field has an expiry, the record of the key expires with the last field, so that the store lists and frees it
- * like any other expired key. The hash then holds the key's own expiry (`HashEnd`).
+ * Once every field has an expiry, the stored record is given the expiry of the last field, so that the store treats the hash like any other
+ * expired key from then on. The expiry that a client set on the key itself is then saved inside the hash (`HashEnd`).
  *
  *   small, format 2   expiry of the record · expiry of the key · for each field: field, value, expiry; 0 for none
  *   large             tree of the fields · two trees of the expiries · tree with the `HashEnd` as its one entry
@@ -22,7 +22,7 @@ import { SortedSet } from './sorted-set.ts';
 
 type Field = readonly [name: BinaryText, value: BinaryText];
 
-/** In wall milliseconds: when the last field expires, and with it the record; and the key's own expiry, 0 for none. */
+/** Wall-clock times. `recordMs`: when the last field, and so the stored record, expires. `keyMs`: the key's own expiry, or 0. */
 export interface HashEnd {
   readonly recordMs: number;
   readonly keyMs: number;
@@ -30,7 +30,7 @@ export interface HashEnd {
 
 /** The format of a small hash with expiries. */
 export const expiringFormat = 2;
-/** A write of a large hash removes this many expired fields, and two more for each expiry that it sets. */
+/** Each write to a large hash deletes up to this many expired fields, plus two more for each expiry that it sets. */
 const removedPerWrite = 16;
 
 export class Hash extends NamedCollection<BinaryText> {
@@ -151,7 +151,10 @@ export class Hash extends NamedCollection<BinaryText> {
     return this.end?.recordMs === recordMs ? this.end.keyMs : recordMs;
   }
 
-  /** Sets `end` for a key with this expiry, and returns the expiry for its record. For a part of a hash, pass the whole hash's `lastMs`. */
+  /**
+   * Sets `end`, given the key's own expiry `keyMs`, and returns the expiry that the stored record must get. For a part of a hash, pass the
+   * whole hash's `lastMs`.
+   */
   endWith(keyMs: number, lastMs = this.lastExpiryMs): number {
     this.end = lastMs !== 0 && (keyMs === 0 || lastMs < keyMs) ? { recordMs: lastMs, keyMs } : undefined;
     return this.end?.recordMs ?? keyMs;

@@ -136,8 +136,8 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   }
 
   /**
-   * Scans about `count` elements from a hash on, never splitting elements that share a hash. An element that exists throughout the
-   * scan is always found, even if the collection becomes a tree meanwhile, since its hash does not change.
+   * Returns about `count` elements, starting at the name hash `hash`. Elements with the same name hash are returned together. An element
+   * that exists throughout the scan is always found, even if the collection becomes a tree meanwhile, since its hash does not change.
    */
   scan(hash: number, count: number): ScanPart<Named<Value>> {
     if (this.#short !== undefined) return scanMap(this.#short, hash, count);
@@ -162,7 +162,7 @@ function scanMap<Value>(map: Map<BinaryText, Value>, from: number, count: number
   return { elements: ordered.slice(0, end).map(({ element }) => element), next: ordered[end]?.hash ?? 0 };
 }
 
-/** A tree of entries in any order. */
+/** Builds a tree from unsorted entries. */
 export function treeOf(entries: Entry[]): PageTree {
   return PageTree.of(
     entries.sort((left, right) => compareBytes(left.key, right.key)),

@@ -80,7 +80,7 @@ export class SortedSet extends NamedCollection<number> {
     return super.delete(member);
   }
 
-  /** Takes a member out of the order. */
+  /** Removes a member from the score index, and invalidates the cached sort order. */
   #leave(member: BinaryText): void {
     this.#inOrder = undefined;
     const score = this.isLong ? this.get(member) : undefined;
@@ -147,7 +147,7 @@ export class SortedSet extends NamedCollection<number> {
 }
 
 function compareScored([member, score]: ScoredMember, [otherMember, otherScore]: ScoredMember): number {
-  // Infinities of one sign have no difference.
+  // Scores are compared, not subtracted, because `Infinity - Infinity` is NaN.
   if (score !== otherScore) return score < otherScore ? -1 : 1;
   if (member === otherMember) return 0;
   return member < otherMember ? -1 : 1;

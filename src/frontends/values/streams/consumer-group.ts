@@ -46,7 +46,7 @@ export interface PendingEntry extends Delivery {
   readonly id: StreamId;
 }
 
-/** The trees of a stream that groups share. */
+/** The B+trees that all consumer groups of a stream share (see stream.ts). */
 interface GroupTrees {
   readonly members: EditedTree;
   readonly pending: EditedTree;

@@ -19,13 +19,13 @@ export class ReadCounter {
     this.#size = stream.size;
   }
 
-  /** The count once a group has read one more entry, which has this id. */
+  /** The value of `entries-read` after the group reads entry `id`. `read` is its value before that read. */
   after(id: StreamId, read: number | undefined): number | undefined {
     if (read !== undefined && !this.#hasGapsFrom(id)) return read + 1;
     return this.#marks.entriesAdded === 0 ? read : this.upTo(id);
   }
 
-  /** The entries that a group has still to read; undefined if that is unknown. */
+  /** The number of entries that a group has not read yet; undefined if that is unknown. */
   lagOf({ position: { lastId, entriesRead } }: ConsumerGroup): number | undefined {
     const { entriesAdded } = this.#marks;
     if (entriesAdded === 0) return 0;

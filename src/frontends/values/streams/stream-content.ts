@@ -59,8 +59,8 @@ export function streamOfContent({ entries, groups, ...marks }: StreamContent): S
 }
 
 /**
- * Appends the entries of a part. If its marks are newer, they are taken too, with its groups: some sources
- * give marks and groups only at the end.
+ * Appends a chunk's entries. If the chunk's stream metadata is newer, also copies that metadata and the chunk's consumer groups: some
+ * sources send both only in the last chunk.
  */
 export function joinStream(stream: Stream, part: Stream): void {
   stream.join(part);

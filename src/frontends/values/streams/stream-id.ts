@@ -27,7 +27,7 @@ export function textOfId(id: StreamId): string {
   return `${id >> half}-${id & halfMax}`;
 }
 
-/** Parses an id; undefined for other text. `otherwise` chooses the second number if the text has none. */
+/** Parses an id; undefined for other text. `otherwise` selects the sequence number if the text omits it. */
 export function idIn(text: string, otherwise: 'least' | 'greatest' = 'least'): StreamId | undefined {
   const [, ms, sequence] = /^\+?(\d+)(?:-\+?(\d+))?$/.exec(text.slice(0, textMax + 1)) ?? [];
   if (ms === undefined || text.length > textMax) return undefined;

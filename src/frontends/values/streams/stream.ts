@@ -62,7 +62,7 @@ export class Stream implements AnyCollection {
     this.#pending = new EditedTree(pending);
   }
 
-  /** Reads a stream of `size` entries in the form of `inOnePiece`; undefined for invalid bytes. */
+  /** Decodes a stream of `size` entries, as serialized by `inOnePiece`; undefined for invalid bytes. */
   static read(reader: TextReader, size: number): Stream | undefined {
     const trees: PageTree[] = [];
     for (const [index, bytes] of keyBytes.entries()) {
@@ -82,8 +82,8 @@ export class Stream implements AnyCollection {
   }
 
   /**
-   * The keys and values of the three trees. The second and third begin with their count; the count of the
-   * first is the stream's size.
+   * Serializes the keys and values of the three trees. The second and third tree are each preceded by their number of entries. The first
+   * tree needs no count, since its count is the stream's size.
    */
   get inOnePiece(): OnePiece {
     const texts = [this.#entries, this.#members, this.#pending].map((tree, index) => {
@@ -142,7 +142,7 @@ export class Stream implements AnyCollection {
     this.mark({ lastId: id, entriesAdded: this.marks.entriesAdded + 1 });
   }
 
-  /** The first of these entries that fit into `bytesMax` together, and at least one. */
+  /** Returns the entries with these ids in order, up to a total of `bytesMax`, but always at least one. */
   getEach(ids: readonly StreamId[], bytesMax: number): (StreamEntry | undefined)[] {
     const values = this.#entries.getEach(ids.map(keyOfId), bytesMax);
     return values.map((value, index) => {
@@ -151,7 +151,7 @@ export class Stream implements AnyCollection {
     });
   }
 
-  /** The ids among these that have an entry. */
+  /** Filters `ids` to those that exist in the stream. */
   those(ids: readonly StreamId[]): StreamId[] {
     this.#entries.prepare(ids.map(keyOfId));
     return ids.filter((id) => this.#entries.has(keyOfId(id)));
@@ -180,14 +180,14 @@ export class Stream implements AnyCollection {
     return this.#entries.between(keyOfId(first), behind === undefined ? undefined : keyOfId(behind));
   }
 
-  /** The first entries of a range that fit into `bytesMax` together, and at least one. */
+  /** Returns a range's entries in order, up to a total of `bytesMax`, but always at least one. */
   slice(range: TreeRange, options: Parameters<EditedTree['slice']>[1] = {}): StreamEntry[] {
     return this.#entries
       .slice(range, options)
       .map(([key, value]) => ({ id: idOfKey(key), fields: fieldsIn(value) }));
   }
 
-  /** A stream with some of the entries, and the same marks. Only the first part has the groups. */
+  /** A chunk of the stream: a range of entries, with the stream's metadata. Only the first chunk includes the consumer groups. */
   part(range: TreeRange, bytesMax: number): Stream {
     const part =
       range.start === 0 ? new Stream([undefined, this.#members.tree, this.#pending.tree]) : new Stream();
@@ -196,7 +196,7 @@ export class Stream implements AnyCollection {
     return part;
   }
 
-  /** Adds the entries of a part. */
+  /** Adds the entries of a chunk that `part` returned. */
   join(part: Stream): void {
     for (const [key, value] of part.#entries.slice({ start: 0, end: part.size }))
       this.#entries.set(key, value);
@@ -218,7 +218,7 @@ export class Stream implements AnyCollection {
       const part = this.slice({ start: to - size, end: to }, { bytesMax: walkBytes });
       if (part.length === size) yield* part.reverse();
       else {
-        // Only the first entries of the range fitted, but the last one must come next.
+        // The byte limit cut off the end of the range, which a backward iteration needs first. Read only the last entry.
         size = 1;
         yield* this.slice({ start: to - 1, end: to });
       }
