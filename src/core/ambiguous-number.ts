@@ -1,8 +1,8 @@
 /**
  * Numbers such as `2.000` and `1.500`, whose dot is a decimal point in some countries and separates thousands in others.
  *
- * Nobody writes `2.000` for a count, a number of milliseconds or a size of 2, so these settings refuse it. `1.500` is a
- * plausible fraction, and is read as one with a warning.
+ * Nobody writes `2.000` to mean 2 as a count, a number of milliseconds or a size, so such settings reject it. `1.500` is a plausible
+ * fraction, so it is read as 1.5, with a warning.
  */
 
 export interface AmbiguousNumber {
@@ -19,7 +19,7 @@ export function ambiguousNumber(text: string): AmbiguousNumber | undefined {
   return { decimal: Number(digits), grouped: Number(digits.replace('.', '')) };
 }
 
-/** The end of a refusal that follows "must be". */
+/** The text that follows "must be" in the error message for an ambiguous number. */
 export function unambiguousForm({ decimal, grouped }: AmbiguousNumber): string {
   return `unambiguous: the dot may separate thousands, so write ${grouped} or ${decimal}`;
 }

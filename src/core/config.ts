@@ -54,16 +54,16 @@ export interface Timing {
   readonly clockSkewMsMax: number;
   /** Interval of heartbeats to each peer. */
   readonly heartbeatMs: number;
-  /** A peer not heard of for this long counts as down for routing. */
+  /** A peer that has been silent for this long counts as down when requests are routed. */
   readonly peerDownAfterMs: number;
   /** Minimum and maximum backoff between attempts to deliver hints to a replica. */
   readonly hintRetryMsMin: number;
   readonly hintRetryMsMax: number;
   /** Minimum pause between two anti-entropy sessions with the same peer. */
   readonly antiEntropyMs: number;
-  /** How often the leader of a partition tries to raise its tombstone floor. */
+  /** How often the leader of a partition tries to raise its tombstone floor: the timestamp up to which tombstones may be purged. */
   readonly floorMs: number;
-  /** How far behind the wall clock the floor stays: a new write or hint that is older may be refused. */
+  /** How far the tombstone floor stays behind the wall clock. A write or hint that arrives with an older timestamp may be refused. */
   readonly floorLagMs: number;
   /** How long a removed member may come back and hand over records that no other node has. Tombstones are kept meanwhile. */
   readonly awaitRemovedMs: number;
@@ -71,7 +71,7 @@ export interface Timing {
 
 /**
  * Settings that all nodes share. They come from the nodes files until they are changed at run time, by consensus
- * (`ring/cluster-record.ts`). A tenure's `config` has the settings in force.
+ * (`ring/cluster-record.ts`). The settings currently in force are in the `config` of the current epoch (`replica/tenure.ts`).
  */
 export interface SharedSettings {
   /** Prefixes of the keys whose concurrent versions are all kept. */
@@ -93,14 +93,14 @@ export interface NodeConfig extends SharedSettings {
   /** Number of partitions, a power of two, fixed when the cluster is created. */
   readonly partitions: number;
   /**
-   * The compatibility level at which the cluster is founded (`ring/cluster-level.ts`), equal on all nodes. Level 1
-   * stands for an earlier release. If absent, a new cluster starts at level 1 and upgrades at once.
+   * The compatibility level at which a new cluster starts (`ring/cluster-level.ts`), equal on all nodes. Level 1 behaves like a
+   * release from before levels existed. If absent, a new cluster starts at level 1 and upgrades at once.
    */
   readonly foundingLevel?: number | undefined;
   /** When the compatibility level rises. `manual`: on an operator's command. `automatic`: as soon as all members support a later level. */
   readonly upgrade?: 'automatic' | 'manual';
   readonly quorum: QuorumSettings;
-  /** Whether writes kept by a fallback count toward W (`sloppy`, the default). */
+  /** Whether a write counts toward W when a fallback node stores it for an unreachable replica (`sloppy`, the default). */
   readonly quorumMode: 'sloppy' | 'strict';
   readonly valueBytesMax: number;
   readonly timing: Timing;
@@ -128,7 +128,7 @@ export const defaultTiming: Timing = {
   peerDownAfterMs: 1_600,
   hintRetryMsMin: 200,
   hintRetryMsMax: 10_000,
-  // More recent differences are writes in flight, so more frequent sessions would find nothing more.
+  // Differences younger than this are writes still in flight, so more frequent sessions would not repair anything sooner.
   antiEntropyMs: 1_000,
   // Collecting tombstones frees memory and disk, which is not urgent, and each comparison reads all stored versions.
   floorMs: 60_000,

@@ -74,15 +74,15 @@ function fourBytes(bytes: Uint8Array, at: number): number {
   );
 }
 
-/** Shorter ranges are read byte by byte, since finding their view takes longer. */
+/** Shorter ranges are read byte by byte, since looking up a `DataView` would cost more than it saves. */
 const viewedBytesMin = 32;
-/** The array that was checksummed last, and its `DataView` if it came twice in a row. */
+/** The array that was checksummed last, and its `DataView` if it was checksummed twice in a row. */
 let latest: Uint8Array | undefined;
 let latestView: DataView | undefined;
 
 /**
- * A view reads four bytes at once, which takes two thirds of the time. It pays where one array holds hundreds of records, so an
- * array gets a view when it comes a second time.
+ * A `DataView` reads four bytes at once, which cuts the time by a third. Creating it pays off only if one array holds hundreds of
+ * records, so an array gets a view when it is checksummed twice in a row.
  */
 function viewOfRepeated(bytes: Uint8Array): DataView | undefined {
   if (bytes !== latest) {
@@ -111,7 +111,7 @@ export function checksumOfRest(whole: number, first: number, restBytes: number):
   return joinChecksums(first, whole, restBytes);
 }
 
-/** The n-th is x to the power of 2^n, modulo the polynomial; the highest bit stands for 1. */
+/** Entry n is x^(2^n), modulo the CRC polynomial. The highest bit is the coefficient of x^0. */
 const powers = new Int32Array(32);
 for (let index = 0, power = 1 << 30; index < powers.length; index++) {
   powers[index] = power;
@@ -184,7 +184,7 @@ function fillProducts(bytes: number, factor: number): void {
 
 function factorOf(bytes: number): number {
   let factor = 1 << 31;
-  // The third power is x^8, and the powers repeat after 32.
+  // `powers[3]` is x^8, the factor for one byte. The powers repeat after 32 entries.
   for (let rest = bytes, index = 3; rest > 0; rest = Math.floor(rest / 2), index++) {
     if (rest % 2 === 1) factor = product(powers[index & 31] ?? 0, factor);
   }

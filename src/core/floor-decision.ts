@@ -1,9 +1,10 @@
 /**
- * Decides how far a tombstone floor may rise, and reports what holds it back. Pure.
+ * Decides how far a tombstone floor may rise, and reports what holds it back. Pure. The tombstone floor is the garbage collection
+ * watermark: tombstones with timestamps up to it may be purged.
  *
- * Each member reports a closed timestamp (`promiseMs`): it will issue no new version at or before that time. Below the lowest
- * closed timestamp, and below the oldest hint, no node can bring another version. If all replicas hold the same versions up to
- * that time, and none has lost data, an older version can never appear.
+ * Each member reports a closed timestamp (`promiseMs`): it will issue no new version at or before that time. So no node can deliver a
+ * new version that is older than both the lowest closed timestamp and the oldest hint. If all replicas also hold the same versions up
+ * to that time, and none has lost data, a purged key can never reappear.
  */
 
 import type { NodeId } from './config.ts';
@@ -52,7 +53,10 @@ export function floorTarget(answers: readonly MemberAnswer[]): FloorTarget {
   return { kind: 'up-to', floorMs: Math.max(0, floorMs), heldBackBy };
 }
 
-/** Names a member that holds records of a partition without owning it. The partition then waits, even if its replicas are in sync. */
+/**
+ * Names a member that holds records of a partition without owning it. Such a member blocks the partition's floor, even if the
+ * replicas are in sync.
+ */
 export function foreignHolder(answers: readonly MemberAnswer[], partition: number): string {
   const holder = answers.find(
     (answer) => answer.promiseMs !== undefined && answer.foreign.includes(partition),
@@ -60,7 +64,10 @@ export function foreignHolder(answers: readonly MemberAnswer[], partition: numbe
   return holder === undefined ? '' : `blocked by ${holder.node}: holds records that it does not own`;
 }
 
-/** A replica's summary of its versions up to the planned floor; undefined if it did not reply. */
+/**
+ * A replica's Merkle hash (`sum`) of its versions up to the planned floor, and whether it has lost no acknowledged write
+ * (`isVouched`). `state` is undefined if the replica did not reply.
+ */
 export interface OwnerAnswer {
   readonly node: NodeId;
   readonly state: { readonly isVouched: boolean; readonly sum: VersionSum } | undefined;

@@ -1,9 +1,8 @@
 /**
  * Hybrid logical clock: 48 bits of wall milliseconds and a 16-bit counter.
  *
- * Source: Kulkarni, Demirbas et al., "Logical Physical Clocks", 2014. Each reading is greater than all
- * readings that were minted or observed before. Readings past a limit are refused: adopting one would make
- * every later write of a correct clock lose.
+ * Source: Kulkarni, Demirbas et al., "Logical Physical Clocks", 2014. Each reading is greater than all readings that were issued or
+ * observed before. A reading too far in the future is refused: it would win over all later writes from nodes with correct clocks.
  *
  * Pure: the time and the limit are arguments. `replica/peers/node-clock.ts` supplies both, and makes the
  * clock survive a restart.

@@ -11,7 +11,7 @@
 import type { KeyBytes } from './record/key-bytes.ts';
 import type { Token } from './ring/token.ts';
 
-/** Selects records by the index alone. It may have false positives, and these may differ between replicas. */
+/** A filter that is evaluated on the index, without reading records. It may have false positives, which may differ between replicas. */
 export interface KeyFilter {
   /** Selects the keys with this prefix, which is not empty; undefined selects none. */
   readonly prefix: Uint8Array | undefined;
@@ -23,7 +23,7 @@ export interface KeyFilter {
 
 export interface BranchCount {
   readonly name: Uint8Array;
-  /** Keys with a value. Expired keys may be counted, unless all have expired. */
+  /** Number of keys with a value. It may include expired keys, unless all keys of the branch have expired. */
   readonly keys: number;
 }
 

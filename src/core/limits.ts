@@ -36,9 +36,9 @@ export const limits = {
   homesMax: 64,
   /** Bytes of one group commit: one write and one fsync. A larger entry is written alone, so that small entries need not wait for it. */
   batchBytesMax: 1 * mebibyte,
-  /** Floors in one message: 10 KiB. */
+  /** Tombstone GC watermarks (floors) in one message: 10 KiB. */
   floorsPerMessage: 1_024,
-  /** Index slots that a range sum reads per time slice: about a millisecond. */
+  /** Index slots that are read per time slice to compute the Merkle hash of a range: about a millisecond. */
   treeSlotsPerTurn: 16_384,
   /** Versions in one list, not counting extra versions that share its last token: 28 bytes each on the wire. */
   treeVersionsMax: 4_096,
@@ -48,15 +48,15 @@ export const limits = {
   hintReplayBatchMax: 1_024,
   /** Replies up to this size measure the latency of a peer; larger replies measure its bandwidth. */
   sampledReplyBytesMax: 16 * kibibyte,
-  /** Token ranges in one comparison of sums or versions: 4 KiB of request. */
+  /** Token ranges in one anti-entropy request for Merkle hashes or version lists: 4 KiB. */
   treeRangesPerRequest: 256,
   /** Versions in one reply: 80 KiB. */
   treeVersionsPerReply: 4_096,
   /** Records that one request asks for by their tokens: 8 KiB of request. */
   treeTokensPerRequest: 1_024,
   /**
-   * How many key branches (key-branch.ts) an index keeps by name, and the maximum length of a name. Other branches are
-   * known only by a hash. This is enough for the thousand that the console shows, in several databases.
+   * How many first key segments (key-branch.ts) an index keeps by name, and the maximum length of a name. Further segments are known
+   * only by a hash. The console shows a thousand per database, so this is enough for several databases.
    */
   branchesMax: 4_096,
   branchBytesMax: 255,

@@ -5,11 +5,11 @@
  * incarnation only if the second disk does not know of the first start. So an earlier incarnation, or the same incarnation with a
  * different nonce, reveals a disk that was lost, restored from an older copy, or cloned to a second machine.
  *
- * A copy made since the latest start has the next incarnation, like an ordinary restart. Its log reveals it: the entry count only
- * grows, even across restarts, so a log that is shorter than peers have seen has lost its tail. The count belongs to a generation
- * of the disk (`replica/peers/node-identity.ts`); a later generation restarts the count.
+ * A disk copy made since the latest start presents the next incarnation, like an ordinary restart. It is detected by its log instead:
+ * the number of log entries only grows, even across restarts, so a log that is shorter than peers have seen has lost its tail.
+ * Entries are counted per disk generation (`replica/peers/node-identity.ts`); a new generation restarts the count.
  *
- * Such a disk may lack acknowledged writes, so the node vouches for nothing until it has synced with the other replicas.
+ * Such a disk may lack acknowledged writes, so the node's "not found" is not trusted until it has synced with the other replicas.
  * Limitation: a copy that is written to and restarted before it meets any peer may pass this check.
  */
 
@@ -27,7 +27,7 @@ export interface LogMark {
   readonly generation: string;
   /** The node's incarnation, as a peer knew it, when this generation began; 0 for the first generation of a disk. */
   readonly since: number;
-  /** Durable entries in the log, over restarts; at most `logEntriesMax`. */
+  /** Number of durable entries in the log, counted across restarts; at most `logEntriesMax`. */
   readonly entries: number;
 }
 
@@ -45,7 +45,7 @@ export const incarnationMax = 0xffff_ffff;
 export type LifeVerdict =
   /** The known incarnation, or a later incarnation after the known process has exited. */
   | 'welcome'
-  /** The node's disk has lost a restart, or part of its log. */
+  /** The node's disk has no record of a start that peers have seen, or has lost part of its log. */
   | 'rolled-back'
   /** The known incarnation is still running: two processes use one id. */
   | 'id-in-use';

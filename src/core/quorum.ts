@@ -1,11 +1,14 @@
 /**
  * Quorum arithmetic: decides when enough replicas of a key have replied.
  *
- * A key has two sets of owners: those `before` its partition moves, and those `after`. Every quorum must be met in both sets
+ * A key has two sets of owners (replicas): those `before` its partition moves, and those `after`. Every quorum must be met in both
+ * sets
  * (joint consensus: Ongaro and Ousterhout 2014, §6). While nothing moves the two sets are equal, so callers need no other case.
  *
- * These are pure tallies, without messages and timers (the split of `riak_kv_get_core` and its state machine). The flows that use
- * them decide which node to ask next.
+ * These are pure tallies, without messages and timers, like Riak's `riak_kv_get_core`. Their callers decide which node to ask next.
+ *
+ * A replica vouches for a partition if it has lost no acknowledged write there, so that its "not found" can be trusted. A fallback is
+ * a node that stands in for an unreachable owner in a sloppy quorum.
  */
 
 import type { NodeId } from './config.ts';
@@ -151,7 +154,7 @@ export class ReadTally {
     return countBefore(this.#count([answer])) > 0;
   }
 
-  /** Notes a version that was merged from different replies. Perhaps no node holds it yet. */
+  /** Notes a version that was merged from several replies, and that may not be stored on any node yet. */
   expect(joined: VersionDigest): void {
     if (this.#newest === undefined || compareVersions(joined, this.#newest) > 0) this.#newest = joined;
   }
@@ -163,7 +166,10 @@ export class ReadTally {
     this.add({ from, isSure: true, digest: isNewer ? held : version });
   }
 
-  /** Forgets a version that a replica refused as below the tombstone floor. Nodes that hold it count as empty and not vouching. */
+  /**
+   * Forgets a version that a replica refused as older than its tombstone GC watermark. The replies with that version become empty and
+   * unvouched.
+   */
   discard(version: VersionDigest): void {
     this.#newest = undefined;
     for (const answer of this.#answers.values()) {

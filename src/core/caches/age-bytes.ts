@@ -84,7 +84,7 @@ export function bytesOfPieces(pieces: readonly AgePiece[]): number {
   return pieces.reduce((sum, [, bytes]) => sum + bytes, 0);
 }
 
-/** The age from which keys must be evicted to leave at most `bytesMax`; undefined if all keys fit. */
+/** The cutoff age: evicting all keys of this age or older leaves at most `bytesMax`. Undefined if all keys fit. */
 export function ageToKeep(pieces: readonly AgePiece[], bytesMax: number): number | undefined {
   let kept = 0;
   for (const [ageMs, bytes] of pieces) {

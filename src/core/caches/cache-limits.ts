@@ -14,7 +14,7 @@ export interface CacheLimit {
 /** The caches of a cluster. All nodes adopt the latest setting that any of them knows. */
 export interface CacheSettings {
   readonly caches: readonly CacheLimit[];
-  /** Wall milliseconds at which a command set them; 0 for a nodes file. */
+  /** Wall milliseconds at which a command set the caches; 0 if they come from nodes.json. */
   readonly setAtMs: number;
 }
 

@@ -2,10 +2,13 @@
  * The acceptor's rules: whether a replica may promise a ballot, or store a version, given what it has promised and accepted for the
  * key. docs/internals/consensus.md specifies them, and test/model searches them exhaustively.
  *
- * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain writes share the register: a replica takes
- * them, last write wins, until it has promised or accepted something. Every rule orders versions by their ballots alone.
+ * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain (non-consensus) writes share the register: a
+ * replica stores them by last write wins, until it has promised or accepted a ballot. Every rule orders versions by ballot alone.
  *
  * All functions are pure. Each returns a nack, or undefined if the replica may go ahead.
+ *
+ * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. Ballots are dots.
+ * An intent is the provisional version that a multi-key transaction writes before it commits.
  */
 
 import { hlcCounterMax } from '../hybrid-logical-clock.ts';
@@ -37,7 +40,7 @@ export interface AcceptorState {
   readonly floorMs: number;
   /** The eviction cutoff of the key's cache: versions up to it are evicted. 0 outside of caches. */
   readonly cutoffMs: number;
-  /** The replica does not vouch for the partition yet, so none of its proposers builds on its copy. */
+  /** The replica is recovering lost data in this partition, so no proposer on this node builds on the local copy. */
   readonly isRebuilding?: boolean;
 }
 
@@ -52,9 +55,12 @@ export interface Nack {
 
 export interface FastProposal {
   readonly ballot: Dot;
-  /** Undefined if the proposer holds nothing. */
+  /** The version from which the proposer computed the new version; undefined if the proposer holds no version. */
   readonly base: Ancestor | undefined;
-  /** True for an intent, or a rewrite of an absent key. Such a version must store the cutoff, which its proposer may not know. */
+  /**
+   * True for an intent, or a rewrite of an absent key. Such a version must store the eviction cutoff, which its proposer may not
+   * know.
+   */
   readonly mayKeepAbsent?: boolean;
 }
 
@@ -104,17 +110,17 @@ export function judgePlainWrite(state: AcceptorState): Nack | undefined {
 }
 
 /**
- * Repair carries a version that another replica holds. It acts like an accept of that version's ballot, except in two cases
- * that only a round can decide: a later plain version over a consensus version, on which a proposer may be building, and a
- * version that this replica may have promised to refuse before it crashed. A rebuilding replica accepts both, because the
- * round might need its vote, and it can vote only once it has these versions.
+ * A repair delivers a version that another replica holds. It acts like an accept of that version's ballot, except in two cases that
+ * only a Paxos round can decide. First, a later plain version would replace a consensus version on which a proposer may be building.
+ * Second, this replica may have promised a higher ballot before it crashed. A rebuilding replica accepts the version in both cases,
+ * because the round might need its vote, and it can vote only once it has these versions.
  */
 export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
   const { held, floorMs } = state;
   const { dot, agreed } = version;
   if (!isAboveHeld(state, dot) || state.isRebuilding === true) return belowPromise(state, dot);
   if (!agreed && held?.agreed === true && dot.wallMs > floorMs) {
-    // The promise that marks an intent is enough: whoever replaces the intent also resolves its transaction.
+    // For an intent, promising the ballot just above it is enough: the round that replaces the intent also resolves its transaction.
     const above = dotAfter(held.isIntent ? held.dot : dot);
     return { ...claimed(reservedAgainst(held, dot) ?? above), needsRound: true };
   }
@@ -141,7 +147,10 @@ export interface Standing {
    * it may have promised has timed out.
    */
   readonly vouches: boolean;
-  /** The replica is pending. It need not remember past promises: until it vouches, a quorum of the current replicas is required too. */
+  /**
+   * The replica is joining the partition. It need not remember past promises: until it has all data, a quorum of the current replicas
+   * is required too.
+   */
   readonly isPending: boolean;
 }
 
@@ -154,7 +163,7 @@ export function dotAfter(dot: Dot): Dot {
   return { ...dot, counter: Math.min(hlcCounterMax, dot.counter + 1) };
 }
 
-/** A promise stands until a version with at least its ballot is held, or the floor has passed it. */
+/** A promise stays in force until the replica holds a version with at least its ballot, or the tombstone floor has passed it. */
 function standingPromise(state: AcceptorState): Dot | undefined {
   const { promised, floorMs } = state;
   return promised !== undefined && promised.wallMs > floorMs && isAboveHeld(state, promised)
@@ -169,7 +178,8 @@ function belowPromise(state: AcceptorState, dot: Dot): Nack | undefined {
 }
 
 /**
- * A later version can stand in for an earlier version only if both are plain. A later consensus version may not include the earlier write.
+ * A later version counts as an acknowledgement of an earlier version only if both are plain writes. A later consensus version might
+ * not include the earlier write.
  */
 function belowHeld({ held }: AcceptorState, { dot, agreed }: BallotVersion): Nack | undefined {
   const isBelow = held !== undefined && compareDots(dot, held.dot) < 0;
@@ -198,7 +208,7 @@ function reservedAgainst(held: HeldVersion | undefined, dot: Dot): Dot | undefin
   return held?.agreed === true ? reservedBallotAgainst(dot, held.dot) : undefined;
 }
 
-/** No proposer relies on the promise that marks an intent. */
+/** Whether the promise exists only to trigger the recovery of an intent (see `dotAfter`). No proposer relies on such a promise. */
 function marksIntent(promise: Dot, held: HeldVersion | undefined): boolean {
   return held?.isIntent === true && compareDots(promise, dotAfter(held.dot)) === 0;
 }

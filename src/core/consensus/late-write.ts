@@ -1,10 +1,10 @@
 /**
- * Decides whether a round adopts a late write: a plain write that reaches the replicas from a hint, after they have promised or
- * accepted something for its key (docs/internals/consensus.md).
+ * Decides whether a Paxos round incorporates a late write: a plain (non-consensus) write that is delivered from a hint after the
+ * replicas have promised or accepted a ballot for its key (docs/internals/consensus.md).
  *
- * Ballots can't decide it, since rewrites put old values under new ballots. So the write's timestamp is compared with the time at
- * which a client last wrote the key. If the write is later, only rewrites have followed it. It is then inserted into the key's
- * history at its own timestamp, and the round continues from there.
+ * Comparing ballots is not enough, because a round may rewrite an old value unchanged under a new ballot. So the late write's
+ * timestamp is compared with the time at which a client last wrote the key. If the late write is newer, only such rewrites have
+ * followed it. It is then inserted into the key's history at its own timestamp, and the round continues from there.
  */
 
 import { compareTimes } from '../hybrid-logical-clock.ts';
@@ -29,9 +29,9 @@ export interface LateWrite {
 export interface Prepared {
   /** The version with the highest ballot; undefined if the key is absent or evicted. */
   readonly base: VersionWithHistory | undefined;
-  /** The highest tombstone floor. A hint holds the floor back, so a write below it comes from a disk that was rolled back. */
+  /** The highest tombstone GC watermark. It never passes an undelivered hint, so an older write must come from a rolled-back disk. */
   readonly floorMs: number;
-  /** The highest eviction cutoff. An absent key may have been written at any time up to it. */
+  /** The highest cache eviction cutoff. If the key is absent, an evicted write could be as recent as this. */
   readonly cutoffMs: number;
 }
 
@@ -51,8 +51,8 @@ export function adoptLateWrite(
   const valueWritten = base.history?.valueWritten;
   if (!late.tombstone || valueWritten === undefined || compareTimes(written, valueWritten) <= 0)
     return undefined;
-  // Only the expiry was updated after this delete, which would have changed nothing on a deleted key. Those updates stay in the
-  // history, so that none is repeated, and `written` never falls.
+  // After this delete, clients only updated the expiry, which has no effect on a deleted key, so the delete still applies. The expiry
+  // updates stay in the history so that none is retried, and `written` never decreases.
   const older = withAncestor(ancestors.slice(1), ancestorOf(dot), isWhole);
   const history = {
     ancestors: older.slice(0, ancestorsMax),
@@ -64,7 +64,7 @@ export function adoptLateWrite(
   return { dot: { wallMs: base.wallMs, counter: base.counter, actor: base.actor }, history };
 }
 
-/** A history has no gaps down to its oldest entry, so an incomplete one can't take a still older entry. */
+/** Inserts an ancestor in timestamp order. A history must have no gaps, so nothing is appended to the old end of a truncated history. */
 function withAncestor(
   ancestors: readonly Ancestor[],
   added: Ancestor,

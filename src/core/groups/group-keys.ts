@@ -7,11 +7,11 @@ import { keyBytes, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';
 
-/** The key groups as a node knows them. They change only between tenures (replica/tenure.ts), while no request is in flight. */
+/** The key groups as a node knows them. They change only between configuration epochs, while no request is in flight. */
 export class GroupKeys {
   readonly #siblings: Pick<SiblingKeys, 'has'>;
   #groups = new NamedGroups([]);
-  /** Whether all keys are stored in their groups. A key that is older than its group stays outside until it is migrated. */
+  /** Whether all keys are stored in their groups. A key written before its group was configured stays outside until it is migrated. */
   isWhole = true;
   /** Whether a new cluster is still starting: its groups are known, but clients cannot access their keys yet. */
   areAwaited = false;

@@ -1,13 +1,13 @@
 /**
- * The names of key groups, and the keys that each name covers:
+ * A key group is a set of keys that are updated atomically together. These are the possible group names, and the keys that each
+ * covers:
  *
  *   {}       one group for each hash tag: `{shop}:stock` and `{shop}:sold` are in the group `{shop}`, as in a Redis Cluster
  *   bull:    one group of all keys with this prefix and no hash tag
  *   ''       one group of all other keys
  *
- * A group is stored in one record, whose key is the name of the group. This key is itself in the group, so no
- * other value can be stored under it. Databases of `SELECT` are prefixes and don't count: `@db1/{shop}:stock` is in
- * `{shop}`.
+ * A group is stored in one record, whose key is the name of the group. That key belongs to the group too, so no other value can be
+ * stored under it. The prefix of a Redis database (`SELECT`) is ignored: `@db1/{shop}:stock` is in the group `{shop}`.
  */
 
 import type { KeyFilter } from '../key-branch.ts';

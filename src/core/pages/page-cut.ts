@@ -23,10 +23,10 @@ export interface PageLimits {
 /** A page smaller than this share of the limit is merged with its neighbour, if together they fill at most `joinedShareMax`. */
 const shortShare = 1 / 4;
 const joinedShareMax = 3 / 4;
-/** With a single branch in each page, a level would have as many pages as the one below. */
+/** Minimum number of children of an inner page. With only one, each tree level would have as many pages as the level below. */
 const branchesMin = 2;
 
-/** Where a tree grows. A tree that grows at one end leaves full pages behind. */
+/** Where entries are being inserted. If a tree grows at one end, a split leaves the pages away from that end full. */
 export type GrowsAt = 'start' | 'end' | 'within';
 
 function pageLength(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inlineBytesMax'>): number {

@@ -1,13 +1,13 @@
 /**
- * The name of a page: the version that wrote it, and a number.
+ * The name (id) of a B+tree page: the id of the version that wrote it, and a sequence number.
  *
  *   0  u48  wall milliseconds
  *   6  u16  counter
  *   8  u32  CRC-32 of the actor
  *  12  u16  number within the version, leaves first
  *
- * A dot names one write, so a name is never used twice, and a page never changes. A page without references stays dead, even if
- * an old log brings it back.
+ * A version id (dot) is unique to one write, so a name is never used twice, and a page never changes. An unreferenced page stays
+ * garbage, even if replaying an old log restores it.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint32, writeUint48 } from '../bytes.ts';

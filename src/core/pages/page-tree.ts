@@ -38,9 +38,9 @@ import {
 } from './page.ts';
 import { textOfName, type NewPages, type PageName } from './page-name.ts';
 
-/** Pages in memory. */
+/** Looks up pages that are in memory. */
 export interface PageSource {
-  /** The stored tree that they belong to. */
+  /** The name of the stored tree to which the pages belong. */
   readonly name?: string;
   /** Undefined if the page has to be fetched first. */
   page(name: PageName): Page | undefined;
@@ -211,8 +211,8 @@ export class PageTree {
   }
 
   /**
-   * The entries from `start` to before `end`. `ahead` requests read-ahead: if pages are missing, the
-   * error also names the pages after the range.
+   * The entries from `start` to before `end`. `ahead` requests read-ahead: if pages are missing, the error also names the pages after
+   * the range.
    */
   slice(start: number, end: number, ahead?: 'ahead'): Entry[] {
     const entries: Entry[] = [];
@@ -582,7 +582,7 @@ function branchAt(branches: readonly Branch[], index: number): Branch {
   return branch;
 }
 
-/** The index of the last branch whose key is not greater, or 0. */
+/** The index of the last branch whose key is at most `key`; 0 if there is none. */
 function indexOfKey(branches: readonly Branch[], key: Uint8Array): number {
   let low = 1;
   let high = branches.length;
@@ -594,7 +594,7 @@ function indexOfKey(branches: readonly Branch[], key: Uint8Array): number {
   return low - 1;
 }
 
-/** The index of the first entry whose key is not less. */
+/** The index of the first entry whose key is at least `key`. */
 function lowerBound(entries: readonly Entry[], key: Uint8Array): number {
   let low = 0;
   let high = entries.length;

@@ -9,9 +9,9 @@
  *              u48 earliest and u48 latest expiry if flagged, key length, key
  *   trees      length of the head, head, and for each tree the length of its root page, and that page
  *
- * Lengths and counts are varints: 7 bits a byte, lowest first; the top bit says that another byte follows. The key of a branch
- * is greater than all keys before it, and not greater than those below it: the shortest such separator (Bayer &
- * Unterauer, "Prefix B-trees", 1977).
+ * A branch is an inner page's pointer to a child. A page's name is its id (page-name.ts). Lengths and counts are varints: 7 bits a
+ * byte, lowest first; the top bit says that another byte follows. The key of a branch is the shortest separator that is greater than
+ * all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
  */
 
 import { compareBytes, copyShort, readUint48, writeUint48 } from '../bytes.ts';
@@ -38,7 +38,7 @@ export interface TreesPage {
 export interface Entry {
   /** Empty in a tree that is ordered by position. */
   readonly key: Uint8Array;
-  /** Trees get a page of their own, and so a name, when they are stored. */
+  /** Nested trees are moved to a page of their own when they are stored, and the value then becomes a `LongValue`. */
   readonly value: Uint8Array | LongValue | TreesPage;
   /** Wall milliseconds; 0 for never. */
   readonly expiresAtMs: number;
@@ -272,8 +272,8 @@ export class StoredLeaf implements Leaf {
 }
 
 /**
- * An entry in the bytes of its page. Most entries are only copied to another page, so the views of key and value are made on
- * demand: they would cost more than everything else.
+ * An entry that is read in place from the bytes of its page. Most entries are only copied to another page, so the array views of key
+ * and value, which are the main cost of decoding, are created on demand.
  */
 class StoredEntry implements Entry {
   readonly expiresAtMs: number;
@@ -378,7 +378,7 @@ function textBytes(length: number): number {
 class PageWriter {
   readonly #bytes: Uint8Array;
   #at = 0;
-  /** A range of a stored page that is still to be copied. Neighbouring items join it, and are copied together. */
+  /** A byte range of a stored page that is still to be copied. Adjacent items extend the range, so that they are copied in one call. */
   #source: Uint8Array = noBytes;
   #start = 0;
   #end = 0;

@@ -11,7 +11,7 @@ import { tokenOf } from '../ring/token.ts';
 /** Offset of the name after its hash, and of the member after its score. */
 export const [hashBytes, scoreBytes] = [4, 8];
 const signBit = 0x8000_0000;
-/** Shared by all calls: a new view for each would take longer than everything else. */
+/** Shared by all calls, since creating a `DataView` would cost more than the rest of a call. */
 const scoreView = new DataView(new ArrayBuffer(scoreBytes));
 
 export function keyOfName(name: Uint8Array): Uint8Array {

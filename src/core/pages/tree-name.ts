@@ -4,7 +4,7 @@
  *
  *   .tree <16 hexadecimal digits of the token> <24 of the version>
  *
- * A store keeps the pages in a space with this name. Other spaces are named after nodes, whose names can't begin with a dot.
+ * A store keeps the pages in a key space with this name. Other key spaces are named after nodes, whose ids can't begin with a period.
  */
 
 import { textOfToken, type Token } from '../ring/token.ts';

@@ -1,6 +1,6 @@
 /**
- * The value of a version that is a tree: its root pages. All other pages are stored beside the records, under their
- * names (storage/store.ts).
+ * A large collection is stored as a B+tree. The value in its record holds only the root pages, in this format. All other pages are
+ * stored separately, under their page names (storage/store.ts).
  *
  *   0  u8   format, 1
  *   1  u8   number of roots
@@ -8,8 +8,8 @@
  *   4       version that created the tree (12 bytes, page-name.ts)
  *  16       roots: u32 length, page
  *
- * A sorted set has two roots, one by name and one by score. An earlier value of the key was created by another version, so its pages
- * don't belong to this tree.
+ * A sorted set has two roots: one ordered by member and one by score. The id of the creating version separates the pages of this tree
+ * from those of any earlier value of the same key.
  */
 
 import { readUint32, writeUint32 } from '../bytes.ts';

@@ -1,9 +1,8 @@
 /**
- * Dot = (time, actor): the unique name of one written version (Preguiça et al. 2010).
+ * A dot, (time, actor), is the unique id of one written version (Preguiça et al. 2010).
  *
- * The time is a hybrid logical clock reading, the actor names the coordinator that minted it and
- * the generation of its disk, as `<node id>.<generation>`: a node whose disk was lost or rolled back
- * comes back as a new actor and can never mint a dot that exists already.
+ * The time is a hybrid logical clock reading. The actor is `<node id>.<generation>`: the coordinator that issued the dot, and the
+ * generation of its disk. A node whose disk was lost or rolled back comes back as a new actor, so it can never issue a dot twice.
  */
 
 import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';

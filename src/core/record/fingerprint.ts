@@ -6,8 +6,8 @@
  *
  *   0 wall ms >>> 16   1 (wall ms & 0xffff) << 16 | counter   2 checksum
  *
- * These are the words by which anti-entropy distinguishes versions (version-sum.ts): the checksum covers the key, actor, expiry and
- * flags. No version has the time 0. That time marks a missing version, and the last word says why: the replica holds nothing, or is unsure.
+ * Anti-entropy distinguishes versions by the same words (version-sum.ts). The checksum covers the key, actor, expiry and flags. No
+ * version has the time 0, so that time marks a missing version, and the last word gives the reason: `nothing` or `unsure`.
  *
  * Words are signed, in lists of tokens too: V8 would allocate larger numbers on the heap.
  */
@@ -76,7 +76,7 @@ export class Fingerprints {
     this.#add(0, 0, nothing);
   }
 
-  /** Adds "unsure": the replica can't vouch for its version, or several keys have this token. The coordinator must then read by key. */
+  /** Adds "unsure": the replica may have lost writes, or several keys have this token. The coordinator must then read by key. */
   addUnsure(): void {
     this.#add(0, 0, unsure);
   }

@@ -1,8 +1,8 @@
 /**
- * The dot of a version that is imported, for example from a backup or an export.
+ * Chooses the dot (version id: timestamp and writer) of an imported version, for example one from a backup or an export.
  *
- * It cannot keep its old dot, since replicas refuse new versions with old timestamps. So its timestamp is a few seconds ago, and the
- * last 26 bits of the timestamp encode the age of the value. A later import compares values by this age:
+ * The version cannot keep its original dot, since replicas refuse new versions with old timestamps. So it gets a timestamp of a few
+ * seconds ago, whose last 26 bits encode the age of the value. A later import compares values by this age:
  *
  *   actor    the coordinator's actor, followed by ~
  *   wallMs   begins with a block of 1,024 ms; its last 10 bits and the counter are 2^26 - 1 - age
@@ -23,7 +23,7 @@ const ageCodes = 2 ** 26;
 const mantissas = 2 ** 21;
 /** Greater than the code of any age. */
 const earlyMs = 2 ** 22;
-/** No actor of a node ends with this mark: a generation has only letters and digits. */
+/** The suffix of an imported version's actor. No node's actor ends with it: a disk generation has only letters and digits. */
 const mark = '~';
 
 /** Writes that may still be in flight have timestamps younger than this. An imported version must not replace them. */
@@ -37,8 +37,8 @@ export function formerMsMax(timing: Timing): number {
 }
 
 /**
- * The dot for importing a version that was first written as `written`. It is greater than `held`, whose value is
- * older, and otherwise up to two seconds before `beforeMs`. A more recent value keeps its timestamp.
+ * The dot for importing a version whose original dot is `written`. The result is greater than `held`, the dot of the older value that
+ * it replaces. Subject to that, it lies up to two seconds before `beforeMs`. A value written more recently keeps its timestamp.
  */
 export function formerDot(
   written: Dot,

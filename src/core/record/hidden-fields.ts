@@ -2,9 +2,9 @@
  * compat(level 4): before records had tagged fields, two fields were stored as fake ancestors. Such records are read forever,
  * and written until the cluster reaches compatibility level 5.
  *
- * The time of a fake ancestor counts back from the maximum time, so it is later than any attempt. In place of the actor's
- * checksum, `lastTransaction` has a constant. `written` has a checksum of the newest real ancestor, because level 1 nodes treat
- * the entry as an ancestor, and copy it to later versions to which it does not apply.
+ * A fake ancestor stores its time subtracted from the maximum time, so it is later than any real write. Its actor checksum says which
+ * field it holds: a constant for `lastTransaction`, and a checksum of the newest real ancestor for `written`. That checksum detects a
+ * stale `written`: level 1 nodes take the entry for a real ancestor, and copy it to later versions to which it does not apply.
  */
 
 import { crc32 } from '../crc32.ts';
@@ -16,7 +16,7 @@ const transactionMark = 0xb64c3d5f;
 const attemptMsMax = wallMsMax / 2;
 const encoder = new TextEncoder();
 
-/** A history of at most `countMax` ancestors and no tagged fields. It loses `valueWritten`. */
+/** Stores the fields as fake ancestors, keeping at most `countMax` ancestors in all. `valueWritten` is dropped. */
 export function hideFields(history: History, countMax: number): History {
   const { repeats, written, lastTransaction } = history;
   const [newest, ...older] = history.ancestors;

@@ -4,6 +4,9 @@
  * A coordinator that got no reply to a write uses the history to find out whether the write took effect. Every consensus version
  * is built on the newest version that a prepare quorum holds. So the versions that took effect form one chain, and an attempt
  * that a later version has skipped never joins that chain.
+ *
+ * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. A rewrite is a
+ * version that stores an unchanged value under a later ballot.
  */
 
 import { crc32 } from '../crc32.ts';
@@ -19,9 +22,9 @@ export interface Ancestor extends HlcTime {
 
 export interface History extends TaggedFields {
   /**
-   * At most `ancestorsMax`, or `treeAncestorsMax` for a tree. A rewrite lists earlier rewrites after the first
-   * ancestor, newest first, because a client may have read the value under any of their dots. They are later
-   * than the first ancestor, which distinguishes them from older ancestors.
+   * At most `ancestorsMax`, or `treeAncestorsMax` for a B+tree. In a rewrite, the first ancestor is the version that wrote the value.
+   * Earlier rewrites of that value follow, newest first, because a client may have read the value under any of their dots. They can
+   * be told from real ancestors because their timestamps are later than that of the first ancestor.
    */
   readonly ancestors: readonly Ancestor[];
   /** Whether the list is complete: the last ancestor had no predecessor. */
@@ -44,7 +47,7 @@ export const ancestorsMax = 8;
  * versions may follow before a coordinator checks the fate of its attempt.
  */
 export const treeAncestorsMax = 64;
-/** More rewrites would displace the ancestors that record the fate of writes. */
+/** Maximum number of rewrites in a history. More would displace the ancestors that show whether a write took effect. */
 const repetitionsMax = 4;
 
 const encoder = new TextEncoder();
@@ -63,13 +66,14 @@ export function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
 }
 
 /**
- * When a client last wrote the key. A rewrite keeps that time under its later ballot: a recovery round, a failed condition, a
- * transaction that only read the key or was aborted, the renewal of a cached value. An imported value keeps the time of its source.
+ * When a client last wrote the key. A rewrite keeps that time, although its ballot is later. Rewrites come from recovery rounds,
+ * failed conditions, transactions that only read the key or were aborted, and renewals of cached values. An imported value keeps its
+ * original time.
  */
 export function writtenOf(version: VersionWithHistory): HlcTime {
   const { history } = version;
   if (history === undefined) return writtenTime(version);
-  // compat(level 4): a rewrite has the time of the version that it repeats as its first ancestor only.
+  // compat(level 4): a rewrite has no `written` field; the time is that of its first ancestor.
   return history.written ?? (history.repeats ? history.ancestors[0] : undefined) ?? version;
 }
 

@@ -1,4 +1,4 @@
-/** The two texts of a record: the actor of its dot, and the media type of its value. Both are sent in HTTP headers. */
+/** The two strings in a record: the actor (the writer's id) and the media type of the value. Both are sent in HTTP headers. */
 
 import { StoreError } from '../errors.ts';
 import { SharedTexts } from './shared-text.ts';

@@ -1,10 +1,10 @@
 /**
  * Compares the version lists of two replicas for the same tokens, and finds the tokens to fetch from the peer.
  *
- * The lists have no keys and no actors, so they cannot show which version wins. Every peer version that is neither identical nor
- * provably older is fetched, and the merge decides. Two keys may share a token; their versions are then compared as a set.
- * (If each side holds only one of the two keys, the side with the older version fetches first, and its peer finds the remaining
- * difference in its next session.)
+ * The lists have no keys and no writer ids, so they cannot always show which version wins. Every peer version that is neither
+ * identical nor provably older is fetched, and the merge decides. Two keys may share a token; their versions are then compared as a
+ * set. (If each side holds only one of the two keys, the side with the older version fetches first, and its peer finds the remaining
+ * difference in its next anti-entropy session.)
  */
 
 import { compareTokens, type Token } from '../ring/token.ts';
@@ -49,7 +49,7 @@ function endOfToken(versions: readonly SummedVersion[], index: number, token: To
 
 function lacksAny(own: readonly SummedVersion[], theirs: readonly SummedVersion[]): boolean {
   const [only] = own;
-  // If each side has one version, the peer's older version was replaced here, unless the key keeps siblings.
+  // If each side has one version and the peer's is older, the local version has superseded it, unless the key keeps siblings.
   if (only !== undefined && own.length === 1 && theirs.length === 1) {
     return theirs.some(
       (version) => !isSame(only, version) && (only.joins === true || !isOlder(version, only)),

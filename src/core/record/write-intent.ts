@@ -1,6 +1,7 @@
 /**
- * A write intent holds the before image and the after image of one key in a multi-key transaction. It names the ledger with
- * the transaction record (transactions/ledger.ts), which decides which image counts. So all keys change at the moment of the commit.
+ * A write intent holds the before image and the after image of one key in a multi-key transaction. It points to a ledger: an internal
+ * key that stores transaction records (transactions/ledger.ts). The transaction record decides which image is valid, so all keys
+ * change at the moment of the commit.
  *
  *   value  0  u8   format, 1
  *          1  u8   length of the key of the ledger

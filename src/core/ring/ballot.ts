@@ -1,6 +1,6 @@
 /**
- * Ballots of the votes on cluster records: single-decree Paxos for each version (Lamport, "Paxos Made Simple", 2001). The owners
- * of one version vote on the next.
+ * Ballots for choosing the next cluster record (the cluster's configuration), by one instance of single-decree Paxos per version
+ * (Lamport, "Paxos Made Simple", 2001). The nodes that own partitions in one version are the acceptors for the next version.
  */
 
 import type { NodeId } from '../config.ts';
@@ -14,7 +14,7 @@ export interface Ballot {
   readonly incarnation: number;
 }
 
-/** A node's vote on the record that follows its current record. */
+/** A node's acceptor state for the next version of the cluster record. */
 export interface Vote {
   /** The node accepts no proposal below this ballot. */
   readonly promised: Ballot;
@@ -53,8 +53,8 @@ export interface Voter {
 }
 
 /**
- * Whether the vote of this disk counts. A replacement disk has no vote until a record names it, since the
- * former disk may have voted otherwise.
+ * Whether this voter's vote counts. After a disk replacement, a node cannot vote until a cluster record names the new disk, since the
+ * node may have cast a different vote that was lost with the old disk.
  */
 export function isEntitled({ members }: ClusterRecord, { id, disk, isFirstDisk }: Voter): boolean {
   const known = members.find((member) => member.id === id)?.disk ?? '';

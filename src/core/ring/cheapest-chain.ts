@@ -25,7 +25,7 @@ export type OfferStep = (to: number, partition: number, cost: number) => void;
 const costWeight = 1 << 12;
 
 export function cheapestChain(options: {
-  /** Members are numbered below this. */
+  /** Number of members; they are numbered from 0. */
   readonly members: number;
   readonly sources: readonly number[];
   readonly isTarget: (member: number) => boolean;

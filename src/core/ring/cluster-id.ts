@@ -7,7 +7,7 @@
 
 import type { OtherRegion } from './regions.ts';
 
-/** The id of a cluster that is founded at a compatibility level with ids (`NodeConfig.foundingLevel`). Only simulated clusters are. */
+/** The id of a cluster that starts at a compatibility level with ids (`NodeConfig.foundingLevel`). Only simulated clusters do that. */
 export const presetClusterId = '0'.repeat(32);
 
 /** 32 hexadecimal digits. `below` is `Random.below`. */

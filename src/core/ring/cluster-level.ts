@@ -7,7 +7,7 @@
  *
  *   if (placement.level >= levelFor.removedMembers) …
  *
- * Level 1 stands for releases from before there were levels.
+ * Level 1 stands for the releases that predate compatibility levels.
  */
 
 export const firstLevel = 1;
@@ -33,9 +33,9 @@ export const levelFor = {
   fastPath: 4,
   /** Records have tagged optional fields, such as the time at which their value was written. */
   recordFields: 5,
-  /** Checkpoints have format 3, with the expiry and the branch of each key. */
+  /** Checkpoints have format 3, with the expiry and the first segment (branch) of each key. */
   wideCheckpoints: 5,
-  /** Replicas filter listings by prefix, and name the branches of their keys. */
+  /** Replicas filter key listings by prefix, and can list the first segments of their keys. */
   keyFilters: 5,
   /** Hints of plain writes are replayed to a quorum, and promises carry the eviction cutoff. */
   lateWrites: 5,
@@ -43,14 +43,14 @@ export const levelFor = {
   clusterIds: 5,
   /** Nodes store their latest confirmed timestamp, and heartbeats carry it while it lies ahead of the clocks. */
   confirmedTimestamps: 5,
-  /** Heartbeats carry the node that is named to Sentinel clients. */
+  /** Heartbeats say which node is reported to Redis Sentinel clients as the master. */
   naming: 5,
   /** One message asks a peer for the records of some keys and the fingerprints of other keys. */
   mixedReads: 5,
-  /** Probes carry rumours, so a node need not probe all its peers at each heartbeat. */
+  /** Probes carry gossip about other nodes, so a node need not probe all its peers at each heartbeat. */
   rumours: 5,
   /** Nodes report the size of caches to one member, which sends the totals to all. */
   cacheTotals: 5,
-  /** Hashes hold expiries of their fields. */
+  /** Fields of a Redis hash can expire individually. */
   fieldExpiries: 5,
 } as const;

@@ -5,9 +5,9 @@
  *    "next":{"owners":[…],"acceptLoss":false},"removed":[{"id":"n9",…}],
  *    "settings":{"siblings":[{"prefix":"cart/","redis":"refuse","sinceMs":1797764919169}]},"level":2,"followsFile":true}
  *
- * From level 5 on `"id":"<32 hex digits>"` follows the version, and the name of each other region.
+ * From compatibility level 5 on, `"id":"<32 hex digits>"` comes after `version`, and after the `name` of each other region.
  * Regions follow the settings: `"regions":{"here":"eu","home":"eu","others":[{"name":"us","founding":7,"nodes":[…]}]}`.
- * compat(level 1): without the last two fields, which earlier releases don't write.
+ * compat(level 1): `level` and `followsFile` are omitted, since earlier releases don't write them.
  */
 
 import { isNodeId, type NodeId, type SharedSettings } from '../config.ts';

@@ -1,8 +1,8 @@
 /**
  * The cluster record is the ring configuration: the members, and the owners of each partition. Each version is chosen by consensus.
  *
- * The nodes file founds a cluster: version 1 is derived from it alone. Every later version is made from its predecessor by a
- * function in this file. Until a version changes the members, the nodes file still defines them, and they can be edited there
+ * Version 1, the founding record, is derived from the nodes file (nodes.json) alone. Every later version is made from its predecessor
+ * by a function in this file. Until some version changes the members, the nodes file still defines them, and they can be edited there
  * while all nodes are stopped.
  *
  * A change of owners takes two versions (joint consensus). The first lists the next owners beside the current owners. While the
@@ -12,8 +12,8 @@
  * Membership changes are staged first, as wishes (`MemberWish`). `planOf` previews the moves that they need, and `applied` starts
  * exactly these moves.
  *
- * A removed member may only have been cut off, and may have the only copy of acknowledged writes. So the record keeps its name
- * for a while. If it comes back, it is admitted, hands over its records, and exits.
+ * A removed member may merely be unreachable, and may have the only copy of acknowledged writes. So the record keeps its name for a
+ * while (the member is "awaited"). If it comes back, it is admitted, hands over its data, and exits.
  */
 
 import { badRequest, StoreError } from '../errors.ts';
@@ -39,8 +39,8 @@ export interface ClusterMember extends Member {
   /** `host:port` for clients. */
   readonly clients: string;
   /**
-   * The generation of its disk; empty if that was unknown when this version was made. A member with a replaced disk has no vote
-   * until a version names the new disk.
+   * The generation (id) of the member's disk; empty if it was unknown when this version was made. A member with a replaced disk
+   * cannot vote until a version names the new disk.
    */
   readonly disk: string;
   readonly wish?: MemberWish;
@@ -176,9 +176,8 @@ export function joined(record: ClusterRecord, joining: readonly ClusterMember[])
 }
 
 /**
- * Stages membership changes; each replaces the member's earlier staged change. A removed member that
- * is removed again is no longer awaited. Throws
- * `UNKNOWN_NODE` or `BAD_REQUEST`.
+ * Stages membership changes; each replaces the member's earlier staged change. Removing an already removed member makes the cluster
+ * stop waiting for its return. Throws `UNKNOWN_NODE` or `BAD_REQUEST`.
  */
 export function wished(
   record: ClusterRecord,
@@ -364,7 +363,7 @@ export function finished(record: ClusterRecord): ClusterRecord {
   return withMembers({ ...rest, owners: next.owners, ...(removed.length === 0 ? {} : { removed }) }, members);
 }
 
-/** Stops awaiting a removed member: it has handed over its records, or is too late. */
+/** Stops waiting for a removed member: it has handed over its records, or its time to return has run out. */
 export function awaitedNoMore(record: ClusterRecord, id: NodeId): ClusterRecord {
   return withMembers(
     withRemoved(record, (member) => member.id !== id),
@@ -388,7 +387,7 @@ export function left(record: ClusterRecord, id: NodeId): ClusterRecord {
   );
 }
 
-/** Whether a member is to leave and owns nothing any more. */
+/** Whether a member that is leaving has given up all of its partitions. */
 export function hasLeft({ owners, next }: ClusterRecord, member: ClusterMember): boolean {
   return isGoing(member) && next === undefined && ownedBy(owners, member.id) === 0;
 }

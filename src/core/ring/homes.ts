@@ -1,8 +1,8 @@
 /**
  * Maps a key to its home region, which runs the key's atomic updates. Active-active keys have no home region (regions.ts).
  *
- * The store and the request handlers of a node share one instance. It changes only between tenures (replica/tenure.ts), while
- * no request is in flight.
+ * The store and the request handlers of a node share one instance. It changes only between configuration epochs, while no request is
+ * in flight.
  */
 
 import type { NodeId } from '../config.ts';
@@ -46,7 +46,7 @@ export class Homes {
   #regions: Regions | undefined;
   /** All nodes that may have written in this region. */
   #ownNodes: ReadonlySet<string> = new Set();
-  /** The home region of all keys that match no prefix. */
+  /** The home region of all keys that match none of the prefixes. */
   #ofOthers: Home = here;
   /** In order of length, longest first. */
   #prefixes: readonly EntryHome[] = [];
@@ -94,7 +94,7 @@ export class Homes {
     // A hot path, and most clusters have a single region.
     if (regions === undefined) return here;
     const node = ledgerNodeOf(key);
-    // A ledger's home region is the region of its node.
+    // A ledger (the key with a node's transaction records) has its home in that node's region.
     if (node !== undefined) {
       const other = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === node));
       return other === undefined ? here : { kind: 'away', region: other.name };
@@ -116,7 +116,8 @@ export class Homes {
   ): LateVersion | undefined {
     if (this.#prefixes.length === 0 || this.of(version) !== here || isOfStore(version)) return undefined;
     const entry = this.#entryOf(version);
-    // Any writer from outside this region counts, even an unknown writer: it may have joined and left while its region was cut off.
+    // Every writer from outside this region counts, even an unknown node: it may have joined and left the other region during a
+    // network partition.
     if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;
     const isPartOfTransaction =

@@ -1,10 +1,10 @@
 /**
- * Chooses the first owner of each partition, to which clients' requests are best sent. A member leads 1/`replicas` of the
- * partitions it owns, rounded down or up.
+ * Chooses the lead of each partition: its first owner, and the preferred target of client requests. Each member leads 1/`replicas` of
+ * the partitions that it owns, rounded down or up.
  *
- * This is always possible. Fractional leads would give every owner its exact share, and a flow with integer bounds that has a fractional
- * solution also has an integer solution. Leads move along chains of co-owners until each member has its share. No data moves
- * with them.
+ * Such an assignment always exists: splitting each lead evenly among the owners is a fractional solution, and a flow problem with
+ * integer bounds that has a fractional solution also has an integer solution. Leads are passed along chains of co-owners until each
+ * member has its share. Passing a lead moves no data.
  */
 
 import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
@@ -14,7 +14,7 @@ export interface LeadsOptions {
   /** The owners of each partition, equally many in each. */
   readonly owners: readonly (readonly number[])[];
   readonly replicas: number;
-  /** Number of slots that each member owns. */
+  /** Number of partition replicas that each member owns. */
   readonly slots: readonly number[];
   /** The former first owner of each partition, or -1. */
   readonly previous: readonly number[];
@@ -50,7 +50,7 @@ class LeadAssignment {
     });
   }
 
-  /** Gives each partition without a first owner to the owner that lacks most of its share. */
+  /** Gives each partition without a lead to the owner that is furthest below its share. */
   fill(): void {
     const { owners, rank } = this.#options;
     owners.forEach((candidates, partition) => {

@@ -1,5 +1,5 @@
 /**
- * Assigns the partitions to members, given the number of slots of each member. As few replicas as possible move.
+ * Assigns partitions to members, given how many slots (partition replicas) each member must own. As few replicas as possible move.
  *
  * A min-cost flow: keeping a previous owner costs nothing, a new one costs one move. It starts from the
  * previous owners and moves slots from members with too many (and vacant slots) to members with too few, each
@@ -7,8 +7,8 @@
  * fewest moves possible. Nearly all chains are one edge long, and those are taken in a single pass over the
  * partitions.
  *
- * Any shares of at most `partitions` slots a member, and of at most a zone's limit a zone, can be met: lay
- * all slots, ordered by zone and member, around the ring of partitions (McNaughton's rule, 1959).
+ * A solution exists whenever no member has more than `partitions` slots and no zone exceeds its limit: sort all slots by zone and
+ * member, and deal them out to the partitions round-robin (McNaughton's rule, 1959).
  */
 
 import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
@@ -154,8 +154,8 @@ class OwnerAssignment {
   }
 
   /**
-   * Positive if `member` needs a slot more urgently than `other`: first by its zone, then by its limit, then
-   * by its own share.
+   * Positive if `member` needs a slot more urgently than `other`. Compares the slots that their zones lack, relative to each zone's
+   * limit, and then the slots that the members themselves lack.
    */
   #urgency(partition: number, member: number, other: number): number {
     const { zones, rank } = this.#options;

@@ -1,12 +1,11 @@
 /**
  * Computes the number of replica slots that each member should own: its fair share, rounded to a whole number.
  *
- * There are partitions × replicas slots to give. A member's *fair share* is proportional to its weight, under two limits: no
- * member owns a partition twice (at most `partitions` slots), and a zone owns no more replicas of a partition than it must. That
- * zone limit is the smallest number that lets every partition have all its replicas: one where there are as many zones as replicas,
- * more where there are fewer (a zone with fewer members than that is limited by its members). The excess over a limit goes to the
- * others in proportion to their weights. So zones take precedence over weights, and where no zone's weight exceeds its limit the
- * fair share is the plain weighted one.
+ * There are partitions × replicas slots. A member's *fair share* is proportional to its weight, under two limits. First, no member
+ * owns a partition twice, so it has at most `partitions` slots. Second, a zone owns no more replicas of a partition than necessary:
+ * one if there are at least as many zones as replicas, otherwise the smallest number that lets every partition have all its replicas
+ * (and never more than the zone has members). Slots above a limit go to the other members in proportion to their weights. So zones
+ * take precedence over weights, and if no limit is reached, the shares follow the weights exactly.
  *
  * Whole numbers: every zone and every member gets its share rounded down or up. Members that already hold more are rounded up, so
  * that nothing moves for the sake of rounding.
@@ -81,7 +80,7 @@ export function wholeShares(options: ShareOptions, held: readonly number[]): num
   const shares = fairShares(options);
   const membersOf = zones.replicasMax.map((_, zone) => indexesWhere(zones.of, (other) => other === zone));
   const zoneShares = membersOf.map((members) => snap(sum(members.map((index) => shares[index] ?? 0))));
-  /** Number of members in each zone that would keep a slot if rounded up. */
+  /** For each zone, whether rounding its share up would let one more of its members keep a slot. */
   const gains = membersOf.map((members, zone) => {
     const wanting = members.filter(
       (index) => isFraction(shares[index] ?? 0) && (held[index] ?? 0) > (shares[index] ?? 0),

@@ -4,15 +4,14 @@
  * Partitions are fixed and equal, so only their owners change. The table is a pure function of the previous table and the members
  * in any order. It guarantees that:
  *
- * - every member owns its fair share of replicas (placement-shares.ts), rounded down or up, and comes first in one in
- *   `replicas` of the partitions it owns, rounded down or up;
+ * - every member owns its fair share of replicas (placement-shares.ts), and is the first owner of 1/`replicas` of its partitions;
  * - owners of a partition are distinct, in distinct zones if there are as many zones as replicas, and
  *   otherwise in as many zones as that allows;
  * - of all tables with these shares it is one that moves the fewest replicas from the previous table;
  * - with no more members than replicas every member owns everything.
  *
- * Order beyond the first owner, and of the fallbacks, is by a hash of partition and node (rendezvous hashing,
- * Thaler & Ravishankar 1998): the load of a node that is down spreads evenly over the other nodes.
+ * Shares are rounded down or up. The remaining owners, and the fallbacks that stand in for them, are ordered by a hash of partition
+ * and node (rendezvous hashing, Thaler & Ravishankar 1998), so the load of a node that is down spreads evenly over the other nodes.
  */
 
 import type { Member, NodeId } from '../config.ts';
@@ -123,7 +122,7 @@ export function computePlacement(options: {
 /** Builds the table for known owners, such as those in the cluster record. */
 export function placementOf(parts: {
   readonly epoch: number;
-  /** The first level by default. */
+  /** The compatibility level; `firstLevel` by default. */
   readonly level?: number;
   readonly replicas: number;
   readonly members: readonly Member[];
@@ -146,8 +145,8 @@ export function placementOf(parts: {
 }
 
 /**
- * A number that differs, except for one chance in 2^32, when two tables differ in partitions, replicas, owners, fallbacks or
- * their order. Handshakes compare it beside the epoch.
+ * A 32-bit hash of a table's partition count, replica count, owners and fallbacks, including their order. Handshakes compare it in
+ * addition to the epoch.
  */
 export function placementFingerprint(table: PlacementTable): number {
   const hashes = new Map<NodeId, number>();

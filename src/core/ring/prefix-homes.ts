@@ -1,15 +1,15 @@
 /**
- * The state machine that moves a key prefix to another home region (homes.ts).
+ * The state machine that moves a key prefix to another home region: the region that runs the atomic updates of its keys (homes.ts).
  *
- * The former home region stops before the new home region starts. An entry goes through these states:
+ * The former home region stops before the new home region starts. The prefix's entry (`PrefixHome`) goes through these states:
  *
  *   ending    the former home region accepts no new updates, and finishes those in flight
  *   stopped   its replicas run no consensus. Once enough of them know the entry, all earlier updates have finished
  *   filling   the new home region fetches the versions from the former. Active-active keys skip this state
  *   open      the new home region serves the keys, or they are active-active
  *
- * Only the home region can give keys away, and it can cancel the move until it has stopped. So the entries of a prefix form one
- * sequence, and regions with different entries continue with the later entry.
+ * Only the home region can give keys away, and it can cancel the move until it has stopped. So the entries of a prefix are totally
+ * ordered, by term and then state. If two regions have different entries, both adopt the later entry.
  *
  * If the home region is lost, another region takes over its keys by force. There is nothing to fetch from, so the entry names the
  * new home region as the former home too. Its term is far ahead of any that the lost region may have started meanwhile.

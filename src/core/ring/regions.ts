@@ -5,8 +5,9 @@
  * Each key has a home region, which orders its updates; the other regions replicate them. At first, one region is the home of all
  * keys. A prefix may move to another home region, or become active-active, so that each region writes it (prefix-homes.ts).
  *
- * Regions exchange records only while they treat keys the same way. So each request carries a checksum (`exchangeMark`) of the
- * receiving region's cluster record, as the sender knows it. A node replies only if its own record has that checksum.
+ * Regions exchange data only while they agree on the settings and home regions of keys. So each request carries a checksum
+ * (`exchangeMark`) of the receiving region's cluster record, as the sender knows it. A node replies only if its own record has that
+ * checksum.
  */
 
 import type { NodeId, QuorumSettings, SharedSettings } from '../config.ts';
@@ -66,7 +67,7 @@ export interface Regions {
   readonly beganEmpty?: boolean;
   readonly others: readonly OtherRegion[];
   readonly former?: readonly FormerRegion[];
-  /** Members that have left since this region took keys by force. Their writes still count as its own. */
+  /** Members that have left since this region took keys by force. Their writes still count as writes of this region. */
   readonly formerNodes?: readonly NodeId[];
   /** The region that has dropped this region. All nodes here must then exit. */
   readonly givenUpBy?: string;
@@ -74,7 +75,7 @@ export interface Regions {
 
 /** The reply to a stranger: a node that the cluster record does not list as a peer. */
 export interface StrangerTerms {
-  /** The stranger's region, if it has joined one of the other regions since. */
+  /** The stranger's region, if the stranger is a new member of a known region. */
   readonly region?: OtherRegion;
   /** The version of this region's record that made the node a stranger. */
   readonly since?: number;
@@ -130,7 +131,7 @@ export interface RegionTerms {
 /** Maximum number of regions. With a third region, the regions' lists would differ while it is being added. */
 export const regionsMax = 2;
 
-/** Regions with equal texts may exchange records. */
+/** The settings that regions must share, as text. Two regions may exchange records only if their texts are equal. */
 export function sharedTerms({ settings = {}, regions }: Omit<RegionTerms, 'version'>): string {
   const { siblings = [], groups = [], wholeGroups = [] } = settings;
   const names = regions && [regions.here, ...regions.others.map(({ name }) => name)].toSorted();

@@ -5,9 +5,9 @@
  * The text begins with a checksum over the key and the rest: a context of another key would hide versions
  * that its writer never saw.
  *
- * A context is sent in a header, so it has at most `contextSpansMax` spans. A truncated context covers fewer versions, so it
- * never hides a version. A replica that has missed a replacement may show the replaced version until it has
- * caught up.
+ * A context lists the versions as spans: ranges of one writer's timestamps. It is sent in a header, so it is truncated to
+ * `contextSpansMax` spans. That is safe, since a truncated context supersedes fewer versions. But a replica that has missed an
+ * overwrite may then show the overwritten version until it has caught up.
  */
 
 import { readUint32, writeUint32 } from '../bytes.ts';
