@@ -1,8 +1,8 @@
 /**
- * Turns the edited rows of a collection into checks and commands that give exactly the table that was shown.
+ * Turns the edited rows of a collection into checks and commands that make the stored collection match the edited table.
  *
- * Edits are planned together, since one row may be renamed to another row's old name. Elements are written before others are
- * removed: a collection that is empty for a moment would lose its expiry.
+ * Edits are planned together, since one row may be renamed to another row's old name. All writes come before the removals, because a
+ * collection that became empty in between would be deleted and lose its expiry.
  */
 
 import { wordOf, type Word } from './node.ts';

@@ -12,7 +12,7 @@ export type LineStyle = 'compact' | 'spaced';
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
 /** Deeper levels are not indented further, so that the text grows only linearly. */
 const indentsMax = 32;
-/** Trees are walked by recursion. */
+/** The depth is limited because trees are traversed recursively. */
 const treeDepthMax = 500;
 
 export function isJson(text: string): boolean {

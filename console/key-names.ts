@@ -8,8 +8,8 @@ export interface KeyFields {
 }
 
 /**
- * A key as text. It is shown as `base64:…` if it is not UTF-8, already has that prefix, or contains a line break. An input field
- * drops line breaks, so a different key would be read, written or deleted.
+ * A key as text. It is shown as `base64:…` if it is not UTF-8, already has that prefix, or contains a line break. Line breaks need the
+ * encoding because an input field drops them, and the console would then read, write or delete a different key.
  */
 export function nameOf({ key: text, key_base64: encoded }: KeyFields): string {
   if (text !== undefined && !text.startsWith(base64Prefix) && !/[\r\n]/.test(text)) return text;

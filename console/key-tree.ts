@@ -1,6 +1,6 @@
 /**
- * The key tree, loaded as far as the user has expanded it. The node returns pages: each scans a few thousand keys and reports its
- * share of all keys. So the key counts of branches are estimates until the scan is complete.
+ * The key tree, loaded as far as the user has expanded it. The node returns pages: each page covers a few thousand keys and reports what
+ * fraction of all keys that is (`share`). So the key counts of branches are estimates until the scan is complete.
  */
 
 import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
@@ -25,7 +25,10 @@ const order = new Intl.Collator('en', { numeric: true });
 const keysAtOnce = 200;
 /** The maximum number of pages that one search reads before it pauses. */
 const pagesAtOnceMax = 40;
-/** Maximum pages of a short listing, which is read whole at each refresh. More than one, since a busy node returns short pages. */
+/**
+ * A complete listing of at most this many pages is read again at every refresh. The limit is above 1 because a busy node returns fewer keys
+ * per page.
+ */
 const shortPagesMax = 3;
 
 /** The keys under one prefix, or the results of a search. */
@@ -33,7 +36,7 @@ class Listing {
   readonly query: string;
   readonly keys = new Set<string>();
   readonly seen = new Map<string, number>();
-  /** The first-level branches as counted by the first of several pages, and whether there may be further branches. */
+  /** The key counts of the top-level branches, which the first page reports if more pages follow. */
   readonly counted = new Map<string, number>();
   hasMoreBranches = false;
   share = 0;

@@ -2,7 +2,7 @@
 
 import { bytesOf, nameOf } from './key-names.ts';
 
-/** A busy node may be slow. The alarm reports an unreachable node much sooner than this timeout. */
+/** A busy node may be slow. The console's alarm (trouble.ts) reports an unreachable node much sooner than this timeout. */
 const patienceMs = 30_000;
 /** The maximum number of commands in one request. */
 const commandsMax = 1_000;

@@ -31,7 +31,7 @@ export function rulesOf(version: string): QueueRules | undefined {
   };
 }
 
-/** Both scripts get the queue's name, the version that the rules are for, and the rules. */
+/** The common start of both scripts. Its arguments are the queue's name, the expected BullMQ version, and that version's rules. */
 const prelude = `
 local call, queue, rules = redis.call, ARGV[1] .. ':', cjson.decode(ARGV[3])
 local meta, marker, events = queue .. 'meta', queue .. 'marker', queue .. 'events'
@@ -67,7 +67,10 @@ local eventsMax = call('HGET', meta, 'opts.maxLenEvents')
 call('XADD', events, 'MAXLEN', '~', eventsMax, '*', 'event', 'waiting', 'jobId', id, 'prev', 'failed')
 return 1`;
 
-/** Where both lists have jobs they are joined, as version 6 does. Version 5 would overwrite one of the lists. */
+/**
+ * Pauses or resumes a queue. If the lists `wait` and `paused` both have jobs, they are concatenated, as in BullMQ 6. Version 5 would
+ * overwrite one of the lists.
+ */
 const pauseScript = `${prelude}
 local function move(from, to)
   if call('EXISTS', from) == 0 then return end
@@ -115,7 +118,7 @@ async function runScript(
   return (await runAll(each.map((last) => [...words, wordOf(last)]))).map(checked);
 }
 
-/** Says why a queue without rules has no buttons. */
+/** Explains why the console offers no actions for a queue of an unsupported library or version. */
 export function withoutActions(version: string): string {
   const what = version === '' ? 'This queue does not name its library' : `This is a queue of ${version}`;
   return `${what}. The console retries and pauses only queues of BullMQ 5 and 6.`;

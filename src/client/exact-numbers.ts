@@ -11,7 +11,7 @@ import { StoreError } from './store-error.ts';
 
 /** A part of a value that was read. */
 interface Original {
-  /** As it was parsed, before the application could mutate it. */
+  /** The value as it was parsed, before the application could mutate it. */
   readonly value: unknown;
   /** The same structure, with each number as its text. */
   readonly texts: unknown;
@@ -23,9 +23,9 @@ const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** The numbers of all values that one call has read. */
 export class ExactNumbers {
-  /** Keyed by the objects that the application received. */
+  /** The original of each object that the application received. */
   readonly #originals = new WeakMap<object, Original>();
-  /** Keyed by the stored values. */
+  /** The original of each whole stored value. */
   readonly #roots = new Map<object, Original>();
   readonly #textsOfLong = new Map<number, Set<string>>();
   /** Values that are not indexed yet. No index is needed while every number serializes back to its original text. */
@@ -51,7 +51,7 @@ export class ExactNumbers {
    */
   restore(value: unknown, plain: string, replaced: object | undefined): string {
     if (!this.#isNeeded) return plain;
-    // Node 20 has no `JSON.rawJSON`, so numbers pass `JSON.stringify` as marked strings.
+    // Node 20 has no `JSON.rawJSON`, so numbers are serialized as strings with a unique prefix, and unquoted afterwards.
     let mark = '~0~';
     for (let count = 1; plain.includes(mark); count++) mark = `~${count}~`;
     const holders = new Map<unknown, Original | undefined>();
@@ -124,7 +124,10 @@ function memberOf(original: Original | undefined, name: string): Original | unde
   return { value: value[name], texts: texts[name], isCertain };
 }
 
-/** Array positions are trusted only if items were just appended, or one item was edited and kept its high-precision numbers. */
+/**
+ * Array positions are trusted only if the existing items are unchanged (appending is allowed), or if a single item was edited and kept its
+ * high-precision numbers.
+ */
 function checkedOrder(part: object, original: Original | undefined): Original | undefined {
   if (original?.isCertain !== true || !Array.isArray(part) || !Array.isArray(original.value)) return original;
   const changed = original.value

@@ -128,7 +128,7 @@ export class Failover {
    * the local wall clock. Undefined after a node has rejected a deadline based on it.
    */
   #nodesAheadMs: number | undefined;
-  /** The nodes' wall clock minus the local wall clock, which, unlike `now`, keeps running while the machine sleeps. */
+  /** The nodes' wall clock minus the local wall clock. Unlike `now`, the wall clock keeps running while the machine sleeps. */
   #nodesAheadOfWallMs = 0;
 
   constructor(
@@ -154,7 +154,8 @@ export class Failover {
     this.#nodesAheadMs = wallNow === undefined ? undefined : wallNow() - now();
     // A random start spreads clients with the same list over its nodes.
     this.#present = Math.floor(this.#environment.random() * nodes.length);
-    // Where `fetch` hides why it failed, most writes need a probe first, and probing each replica would cost more than routing saves.
+    // Routing is off by default in runtimes whose `fetch` does not report why it failed. There, most writes need a probe first, and probing
+    // each replica would cost more than routing saves.
     const { routeToReplicas = usesPlatformFetch && reportsRefusals } = options;
     if (!routeToReplicas || isolatesRequests) return;
     this.#routing = new ReplicaRouting({
@@ -298,7 +299,8 @@ export class Failover {
     const deadline = this.deadlineAfter(remainingMs);
     const probe = { method: 'GET', path: '/health', signal: request.signal };
     const answer = await this.#attempt(node, probe, { remainingMs, round });
-    // A node that reports itself unhealthy may still coordinate, and a proxy may not forward this path.
+    // Only a failure that did not come from the node itself counts: an unhealthy node may still coordinate writes. A 4xx is ignored too,
+    // since a proxy may not forward `/health`.
     if ('error' in answer && answer.isWorthAnother && !isOfNode(answer.error))
       return { error: withOutcome(answer.error, 'not-applied'), isWorthAnother: true };
     return await this.#attempt(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
@@ -396,7 +398,7 @@ export class Failover {
   #countsUntil(timeoutMs: number): Readonly<Record<string, string>> {
     if (this.#nodesAheadMs === undefined) return {};
     const untilMs = this.#environment.now() + timeoutMs + this.#nodesAheadMs;
-    // Long timeouts are rounded, because nodes parse repeated headers only once.
+    // Round the deadline of long timeouts, so that consecutive requests have identical headers, which a node parses only once.
     const stepMs = timeoutMs < 1_000 ? 1 : 100;
     const text = String(Math.floor(untilMs / stepMs) * stepMs);
     return /^\d{1,15}$/.test(text) ? { 'X-Counts-Until': text } : {};

@@ -27,7 +27,8 @@ export async function sendForKey(failover: Failover, request: KeyRequest): Promi
     throw new TypeError('fetch cannot request the keys "." and "..": it treats them as relative paths');
   }
   const path = `/kv/${encoded}${parameters.length === 0 ? '' : `?${parameters.join('&')}`}`;
-  // Both are safe to retry: a replaced version never matches again, and a sibling write replaces only the values in its context.
+  // Writes with `If-Match` or a causal context are safe to retry: a replaced version never matches again, and a sibling write replaces only
+  // the values in its context.
   const isRepeatable =
     request.isRepeatable ?? (headers['If-Match'] !== undefined || options.context !== undefined);
   return await failover.send({ method, path, key, headers, body, signal, timeoutMs, isRepeatable });

@@ -208,7 +208,7 @@ class LockHolder {
     }
   }
 
-  /** The time for which the lock is certainly held, less a quarter of the TTL in which the work can stop. */
+  /** How much longer the lock is certainly held, minus a quarter of the TTL, which gives the work time to stop. */
   get #safeMs(): number {
     return this.#failover.remainingMs(this.#deadline) - this.#ttlMs / 4;
   }

@@ -1,9 +1,8 @@
 /**
  * Decides whether a node is probed before it gets a write.
  *
- * A write may fail over only if it was certainly not sent. Where `fetch` reports a dead node and a broken connection with
- * the same error, the first write to a dead node would fail with an unknown outcome. A probe is a read, so it can always
- * fail over.
+ * A write may fail over only if it was certainly not sent. In some runtimes `fetch` gives the same error for a dead node and for a broken
+ * connection. There, the first write to a dead node would fail with an unknown outcome. A probe is a read, so it can always fail over.
  */
 
 import { reportsRefusals } from './runtime.ts';

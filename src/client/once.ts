@@ -103,7 +103,8 @@ function recordIn(stored: StoredValue, ttlMs: number): OnceRecord | undefined {
   const value = decodeValue(stored, 'json');
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
   const names = Object.keys(value);
-  // `{}` is the record of a call without a result, but could also be application data. Records differ in having a TTL.
+  // `{}` is the record of a call without a result, but could also be application data. A record has a TTL unless `ttlMs` is `Infinity`, so
+  // `{}` without a TTL counts as application data.
   if (names.length === 0 && stored.expiresAtMs === undefined && ttlMs !== Infinity) return undefined;
   return names.every((name) => name === 'result' || name === 'result_types') ? value : undefined;
 }

@@ -180,7 +180,7 @@ const optionsOf = {
 const allNames: ReadonlySet<string> = new Set(
   Object.values(optionsOf).flatMap((names) => Object.keys(names)),
 );
-/** Shorter names are one letter away from too many other words. */
+/** Only option names of at least this length are checked for typos: shorter names are one letter away from too many other words. */
 const typoLengthMin = 6;
 
 /**

@@ -1,8 +1,8 @@
 /**
  * A fixed-window rate limiter: a counter that expires at the end of the window.
  *
- * The counter counts down, because a node can enforce a minimum but not a maximum. An addition sets the expiry only of a new
- * counter. If a counter was reset by `put`, or started with a longer window, the client sets its expiry, so no limit blocks forever.
+ * The counter counts down, because a node can enforce a minimum but not a maximum. `add` sets the expiry only when it creates the counter.
+ * If a counter was reset by `put`, or started with a longer window, the client sets its expiry, so no limit blocks forever.
  */
 
 import type { Failover } from './failover.ts';
@@ -29,7 +29,7 @@ export interface LimitCounter {
   /** Subtracts one unless that leaves less than `least`, and returns the new value. */
   readonly decrement: (least: number, ttlMs: number) => Promise<number>;
   readonly read: () => Promise<Found<string> | undefined>;
-  /** Both apply only to the version that was found. An expiry that has passed is a conflict too. */
+  /** `expireAt` and `remove` are conditional on the version in `found`. An `expiresAtMs` in the past also causes a conflict. */
   readonly expireAt: (found: Found<string>, expiresAtMs: number) => Promise<unknown>;
   readonly remove: (found: Found<string>) => Promise<unknown>;
 }

@@ -2,7 +2,7 @@
  * Runs one Redis command through `POST /commands`.
  *
  * A read-only command fails over like any read. A write is retried only if it was certainly not applied: it was never sent, or
- * the node rejected all of it. An error reply proves that only for atomic commands.
+ * the node rejected all of it. For a command that is not atomic, an error reply does not prove that nothing was written.
  */
 
 import type { Failover, Failure, Sent } from './failover.ts';
@@ -70,7 +70,7 @@ export async function runCommand(
   };
   const body = JSON.stringify({ commands: [words.map(jsonOfArgument)] });
   const headers = { 'Content-Type': 'application/json' };
-  // Most commands begin with their key. A wrong guess only costs a round trip.
+  // Guess the key for routing: it is the first argument of most commands. A wrong guess only costs a round trip.
   const word = words[/^(?:eval|evalsha|fcall)(?:_ro)?$/.test(name) ? 3 : 1];
   const key = typeof word === 'string' || word instanceof Uint8Array ? word : undefined;
   const request = { method: 'POST', path: '/commands', key, headers, body, isRead, failureIn };

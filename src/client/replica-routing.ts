@@ -3,8 +3,8 @@
  * elsewhere, and a hot key is fast only if all its clients use the same node.
  *
  * The ring is fetched in the background, so no call waits for it. It is used only if the client was given the address of a member:
- * any other address is a proxy, which the client must not bypass. A member gets requests once it has confirmed its address and
- * cluster id, and until a request to it fails.
+ * any other address is a proxy, which the client must not bypass. The client sends requests to a member only after the member has confirmed
+ * its address and cluster id, and stops when a request to it fails.
  */
 
 import { parseRing, replicasOf, type Ring } from './ring.ts';

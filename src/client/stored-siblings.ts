@@ -30,9 +30,10 @@ export function storedSiblingsOf(answer: Sent): StoredSiblings {
 }
 
 /**
- * Maps the error of a `merge` that wrote to a missing key. A 404 does not show whether the key keeps siblings, but a plain key
- * rejects the empty causal context with `BAD_REQUEST`, on reads as on writes. A write has other causes for that code, so
- * `readWithEmptyContext` decides: if it is rejected too, the result is `NO_SIBLINGS`. This works with nodes of every release.
+ * Chooses the error to report when `merge` found no value and its write then failed. The 404 did not show whether the key keeps siblings. A
+ * plain key rejects an empty causal context with `BAD_REQUEST`, but a write can get that code for other reasons too. So
+ * `readWithEmptyContext` repeats the test with a read: if the read is also rejected, the error is `NO_SIBLINGS`. This works with nodes of
+ * every release.
  */
 export async function failureAfterNothing(
   error: unknown,

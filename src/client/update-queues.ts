@@ -1,6 +1,6 @@
 /**
  * Per-key queues that serialize the optimistic updates of all clients in a process, which would otherwise conflict and retry.
- * A `UpdateLock` is a local lock on some keys.
+ * An `UpdateLock` is a local lock on some keys.
  *
  * The locks are only an optimization. Each expires after `updateLockMsMax`, even if its holder is still working or waits for another key.
  */

@@ -11,10 +11,10 @@ import { keyFieldsOf } from './transaction.ts';
 /** The keys to watch, or their prefix. */
 export type Watched = { readonly keys: readonly Key[] } | { readonly prefix: string };
 
-/** A node accepts 1,000 keys and 1,000 prefixes in a body of 1 MiB. A character takes up to three bytes. */
+/** A node accepts 1,000 keys and 1,000 prefixes in a body of 1 MiB. `bodyLengthMax` counts characters, of up to three bytes each. */
 const namesMax = 1_000;
 const bodyLengthMax = 300_000;
-/** A node compares each changed key with all prefixes. */
+/** The number of prefixes is kept low because a node compares each changed key with every prefix. */
 const coveringPrefixesMax = 100;
 const coveringLengthMax = 256;
 

@@ -24,7 +24,7 @@ interface Known {
   /** Differs after each change. Empty for a key without a value; undefined after a failed read. */
   readonly state?: string;
   readonly tag?: string | undefined;
-  /** By the nodes' clocks. */
+  /** When the value expires, by the nodes' clocks. */
   readonly expiresAtMs?: number;
   /** On the monotonic clock: the value has expired by this time, even if the local wall clock is far behind. */
   readonly deadline?: number;
@@ -101,7 +101,7 @@ class Watch {
     } catch (error) {
       if (!isTemporary(error) || 'keys' in watched) throw error;
       this.#isAllDue = true;
-      // The reads would wait for the same failed nodes, and the next listing schedules them again.
+      // Drop the pending reads: they would wait for the same failed nodes, and the next listing schedules them again.
       this.#due.clear();
       if (isFirst) yield { key: watched.prefix, error };
     }

@@ -168,7 +168,7 @@ export class OperatorRoutes {
       });
   }
 
-  /** Adds to `held` the memory that the request takes until its handler has returned. */
+  /** Reads the body and runs the handler. Each memory reservation adds a release function to `held`, which the caller runs afterwards. */
   async #answer(route: Route, reply: ClientReply, target: RequestTarget, held: Release[]): Promise<void> {
     let body: unknown;
     try {

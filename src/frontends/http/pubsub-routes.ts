@@ -64,7 +64,7 @@ export function messageRoutes(
 export interface StreamForm {
   /** The first bytes of the stream, sent once its subscriptions are active. */
   readonly beginning: string;
-  /** Streams that have the same function share its result. */
+  /** Encodes a message as an event. Streams that use the same function share the encoded bytes. */
   readonly eventOf: (message: ChannelMessage, pattern: Uint8Array | undefined) => Uint8Array;
 }
 

@@ -48,8 +48,8 @@ export interface Route {
   /** The maximum body size; undefined for the default, which suits bodies without values. */
   readonly bodyBytesMax: number | undefined;
   /**
-   * The body holds Redis commands. It may have many values, and a number that a double would round arrives as a string. `body`
-   * only describes it: a schema would allocate an error for every wrong argument, so the handler checks it.
+   * The body holds Redis commands. It may have many values, and a number that a double would round arrives as a string. The schema in
+   * `body` is then only documentation, and the handler validates the commands: a schema would allocate an error for every invalid argument.
    */
   readonly hasCommands?: true;
   readonly handle: Handler<unknown>;
@@ -60,7 +60,7 @@ export function route(name: Route['name'], permission: RoutePermission, handle: 
   return { name, permission, body: undefined, bodyBytesMax: undefined, handle: handle as Handler<unknown> };
 }
 
-/** A route whose JSON has the form of `body`. */
+/** A route whose JSON body is validated against the schema `body`. */
 export function routeWithBody<Body>(
   name: Route['name'],
   permission: RoutePermission,
