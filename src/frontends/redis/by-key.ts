@@ -1,5 +1,6 @@
 /**
- * Runs a multi-key command whose keys share no key group: in parts, whose replies are merged (`Command.byKey`). Stops at the first failure.
+ * Runs a multi-key command in parts and merges their replies (`Command.byKey`), stopping at the first failure. Used if the keys are not all
+ * in one key group. A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit.
  */
 
 import { sizeText } from '../../core/size-text.ts';
@@ -38,14 +39,14 @@ export async function runKeyByKey(
   return sumOf(replies);
 }
 
-/** Runs the command by plain reads and writes, in batches of a size that the node handles well. Throws `CommandError`. */
+/** Runs the command as quorum reads or writes without Paxos, in batches of limited size. Throws `CommandError`. */
 export async function runPlainly(session: Session, { command, words }: Call, way: Way): Promise<Reply> {
   const { byKey, onKey, keys: { step = 1 } = {} } = command;
   const count = (words.length - 1) / step;
   if (!Number.isInteger(count)) throw wrongArguments(command.name);
   let [bytes, stored] = [0, 0];
   const counting: Pick<WantedOperation, 'onRead' | 'onWritten'> = {
-    // Drop values as soon as their total size exceeds the limit, since more may be in flight.
+    // Replace values by an error as soon as their total size exceeds the limit, so that the reads still in flight cannot fill the memory.
     onRead: (read): ReadOutcome => {
       if (byKey === 'list' && read.kind === 'found') bytes += replyBytesOf(read);
       return bytes > clientOutputBytesMax ? tooLong : read;

@@ -2,15 +2,15 @@
  * Describes commands as Redis 7.0 does, in `COMMAND` and `ACL CAT`. Cluster-mode clients learn from the description to which nodes to send
  * a command, and how to merge the replies.
  *
- * Everything is derived from the command's definition (`define-command.ts`). A remark in a definition is a flag, a tip or a `@category`. A
- * category other than `@dangerous` and `@admin` replaces the default category of the command's group.
+ * Everything is derived from the command's definition (`define-command.ts`). A definition may end with remarks: extra flags, command tips
+ * and ACL `@category` names. A category other than `@dangerous` and `@admin` replaces the default category of the command's group.
  */
 
 import { argumentsOf } from './call-arguments.ts';
 import type { Command, CommandGroup, CommandKeys } from './command.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from './reply.ts';
 
-/** The flags that serve only the output of `COMMAND`, in output order. */
+/** The flags that only appear in the output of `COMMAND`, in output order. */
 const reportedFlags =
   'denyoom blocking pubsub noscript no_auth allow_busy skip_slowlog skip_monitor no_mandatory_keys stale'.split(
     ' ',

@@ -75,7 +75,7 @@ const describeSome = bySubcommand<Session, Reply>(describingCall, {
 const describing: Command = defineCommand(
   describingCall,
   'server loading stale 2.8.13 @connection nondeterministic_output_order needs:user',
-  'The commands there are, as data.',
+  'Describes the supported commands.',
   {
     checkSubcommand: describeSome.check,
     run: (session, words) =>

@@ -1,8 +1,11 @@
 /**
  * The description of a command: its name, its arity, the positions of its keys, and its handler.
  *
- * `COMMAND`, the arity check, the ordering of pipelined commands and
- * docs/reference/redis-commands.md are all derived from this description.
+ * `COMMAND`, the arity check, the ordering of pipelined commands and docs/reference/redis-commands.md are all derived from this
+ * description.
+ *
+ * A cell (`KeyCell`) is the in-memory working copy of one key. A key group is a set of keys, such as those with one {hash tag}, that are
+ * replicated and updated as one unit. Plain reads and writes use quorums, without Paxos.
  */
 
 import type { Parts } from '../../core/parts.ts';
@@ -59,7 +62,10 @@ export interface CommandKeys {
   readonly among?: (words: readonly Buffer[]) => readonly Buffer[];
 }
 
-/** The context of a keyless command: any cell of a transaction or script, or the client that sent the command on its own. */
+/**
+ * The context in which a keyless command runs. In a transaction or script, this is any one of its cells. Otherwise it is built from the
+ * client's session.
+ */
 export interface Scene {
   /** Wall-clock milliseconds. */
   readonly nowMs: number;
@@ -71,13 +77,16 @@ export interface Scene {
   readonly client?: Session;
 }
 
-/** The kinds of handler. A command has exactly one handler, which runs on the access path that `plan.ts` chooses. */
+/**
+ * The kinds of handler. A command has exactly one handler, which runs on the store access path (read, plain write, Paxos update) that
+ * `plan.ts` chooses.
+ */
 export interface Bodies {
   /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyCell.beside`). */
   readonly onKey: KeyHandler;
   /** Describes a pop or read from whichever key has data, for commands that may block. Throws `CommandError` for invalid arguments. */
   readonly wants: (words: readonly Buffer[], keys: readonly Buffer[]) => Want;
-  /** Runs a script, given any cell of its operation. */
+  /** Runs a script. `cell` may be any cell of the enclosing operation; the script reaches other keys through it. */
   readonly script: (cell: KeyCell, words: readonly Buffer[]) => Parts<Reply>;
   /** Needs no key and never blocks, so it can also run in scripts. */
   readonly anywhere: (scene: Scene, words: readonly Buffer[]) => Reply;
@@ -144,8 +153,8 @@ export interface Command extends CommandSpec, Partial<Bodies> {
   /** Pipelined calls on one key may start while earlier calls are in flight. The queued calls then run as one batch, in order. */
   readonly followsTogether?: boolean;
   /**
-   * Like `followsTogether`, for calls that may touch any key of a key group: whether calls on one group can be batched. No other command of
-   * their connection runs concurrently with them.
+   * The counterpart of `followsTogether` for calls that may touch any key of a key group, such as scripts. Returns whether this call may be
+   * batched with other calls on the same group. No other command of their connection runs concurrently with them.
    */
   readonly followsInGroup?: (words: readonly Buffer[]) => boolean;
   /**
@@ -153,7 +162,10 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    * ordinary call.
    */
   readonly otherFor?: (words: readonly Buffer[]) => Command | undefined;
-  /** Whether this call must run alone on its connection, even if it has only one key. True by default for most multi-key commands. */
+  /**
+   * Whether this call must not overlap with other pipelined calls of its connection, even if it has only one key. True by default for most
+   * multi-key commands.
+   */
   readonly isAlone?: (words: readonly Buffer[]) => boolean;
   /** Whether this call writes the same result whatever its keys hold, so that running it twice is harmless. */
   readonly isRepeatable?: (words: readonly Buffer[]) => boolean;

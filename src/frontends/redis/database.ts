@@ -1,6 +1,7 @@
 /**
- * The databases of `SELECT`, implemented as key prefixes. Key `cart` of database 1 is stored as `@db1/cart`, and has that name in HTTP,
- * user permissions, exports and everywhere else. Database 0 has no prefix: it holds all other keys, except this frontend's internal keys.
+ * The databases of `SELECT`, implemented as key prefixes. Key `cart` of database 1 is stored as `@db1/cart`, and has that name in the HTTP
+ * API, in user permissions, in exports and everywhere else. Database 0 has no prefix: it holds all other keys, except this frontend's
+ * internal keys.
  */
 
 export interface Database {

@@ -4,7 +4,8 @@
  *   defineCommand('hlen key', 'hash fast 2.0.0', 'Returns the number of fields.', (cell) => …)
  *
  * The first argument is the syntax as documented, from which the arity and the key positions are derived. The second has the command group,
- * the flags, and the version of Redis that the command follows. Remarks may follow the version: `'hash write fast 2.0.0 denyoom'`.
+ * the flags, and the version of Redis that the command follows. Remarks (further flags, command tips and ACL categories for `COMMAND`) may
+ * follow the version: `'hash write fast 2.0.0 denyoom'`.
  *
  * A command on keys needs read or write access to them. Any other command must declare its permission, or it is refused to every user:
  * `needs:user`, or for single subcommands `needs:admin=kill,pause`.
@@ -34,7 +35,10 @@ type Flags =
 /** The group, flags, version and remarks of a command. */
 export type Traits = `${CommandGroup} ${Flags}${Version}${'' | ` ${string}`}`;
 
-/** Properties that can't be derived from the definition. `arity` and `keys` override values that the syntax would give wrongly. */
+/**
+ * Properties that can't be derived from the definition. `arity` and `keys` are given only if the values derived from the syntax would be
+ * wrong.
+ */
 type Facts = Partial<Omit<Command, keyof Bodies | Exclude<keyof CommandSpec, 'arity' | 'keys'>>>;
 /** Exactly one kind of handler. */
 type Body = {
@@ -59,7 +63,8 @@ export function defineCommand(
   if (command.onKey === undefined) return command;
   const isWrite = flags.includes('write');
   const onKeys = { ...command, event: given.event ?? (isWrite ? name : '') };
-  // Multi-key commands run alone: they may have large replies, or read further keys. Commands that only return a count are exempt.
+  // Multi-key commands do not overlap with other pipelined commands, since they may have large replies or read further keys. Commands that
+  // only return a count are exempt.
   if (keys === undefined || !isOneKey(keys)) return byKey === 'sum' ? onKeys : { isAlone: always, ...onKeys };
   // Only updates are batched: the large replies of batched reads would fill the memory.
   return { ...onKeys, keyAt: keys.first, followsTogether: isWrite && (isAlone ?? isBlind) === undefined };
@@ -107,7 +112,7 @@ export function arityOfCall(call: string): number {
   if (/^\S+ [A-Z]/.test(call)) return -2;
   let needed = call;
   for (let before = ''; before !== needed;) [before, needed] = [needed, needed.replace(/ ?\[[^[\]]*\]/g, '')];
-  // The first alternative of a choice is always among the shortest.
+  // Count only the first alternative of a choice: no other alternative is shorter.
   for (let before = ''; before !== needed;)
     [before, needed] = [needed, needed.replace(/<([^<>|]*) \|[^<>]*>/g, '$1')];
   const words = needed.split(' ').length;

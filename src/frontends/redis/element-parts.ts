@@ -22,7 +22,7 @@ export function inElementParts(
   const { each, from: firstIn = () => 2, check } = elements;
   const from = firstIn(words);
   const count = (words.length - from) / each;
-  // With an incomplete element, the command itself reports the error.
+  // If the last element is incomplete, run the command unsplit, so that it reports the error itself.
   if (count <= elementsAtOnce || !Number.isInteger(count)) return cell.during(event, onKey, words);
   // Validate first: an invalid element in a later part would abort the whole transaction that contains the command.
   if (check !== undefined) for (let at = from; at < words.length; at += each) check(words[at]);
@@ -50,14 +50,14 @@ function* partByPart(
     try {
       replies.push(onKey(cell, words));
     } catch (error) {
-      // The earlier parts must be undone.
+      // Abort the whole operation, so that the changes of the earlier parts are discarded.
       if (replies.length > 0 && error instanceof CommandError) throw new StoppedOperation(error);
       throw error;
     }
     yield;
     cell.makeEdits();
   }
-  // Each part has raised the same events.
+  // Each part has raised the same keyspace events, so remove the duplicates.
   const told = new Set(events.splice(eventsBefore));
   events.push(...told);
   const [last = integerReply(0)] = replies.slice(-1);

@@ -3,6 +3,9 @@
  *
  * A single command, the commands of a transaction, or the calls of a script modify the cell in order; then the store writes the result
  * once. A cell is loaded from the stored value, and discarded after one run.
+ *
+ * An operation is one command, script, transaction or batch that runs against the store. A key group is a set of keys, such as those with
+ * one {hash tag}, that are replicated and updated as one unit.
  */
 
 import type { MaybeParts } from '../../core/parts.ts';
@@ -34,9 +37,9 @@ export interface OperationOfCells {
   readonly treesFromBytes?: number;
   /** Whether hash fields may have expiries. False by default. */
   readonly storesFieldExpiries?: boolean;
-  /** Random numbers in [0, 1). They differ between requests, and repeat when an operation runs again. */
+  /** Random numbers in [0, 1). They differ between requests, but a retry of the same operation gets the same sequence. */
   readonly random: () => number;
-  /** A seed for `math.random`. It differs between the scripts of an operation, and repeats when the operation runs again. */
+  /** A seed for `math.random`. It differs between the scripts of an operation, but a retry of the operation gets the same seeds. */
   nextSeed?(): number;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
@@ -87,7 +90,8 @@ export interface GroupInOperation {
 
 /**
  * The work of an operation on its cells. It may run many times, each time on fresh cells, and only the last run counts. So it must depend
- * only on its cells, and change nothing else. A run that lacks pages of a value throws `MissingPages`. A run that lacks a key is discarded.
+ * only on its cells, and change nothing else. A run throws `MissingPages` if it needs B+tree pages that are not loaded yet, and is
+ * discarded if it needs a key that has not been read.
  */
 export type Repeated<Answer = Reply> = (cell: KeyCell) => MaybeParts<Answer>;
 
@@ -181,7 +185,10 @@ export class KeyCell {
     this.#isRead = true;
   }
 
-  /** Fields expire by the same clocks as keys. Throws `NOT_READY` if the clocks leave it uncertain whether a field has expired. */
+  /**
+   * Hides expired hash fields, using the same time bounds as key expiry. Throws `NOT_READY` if clock uncertainty makes it impossible to
+   * tell whether a field has expired.
+   */
   #hideExpiredFields(value: KeyValue): void {
     if (value.kind !== 'hash' || !value.hasExpiries) return;
     const { nextExpiryMs } = value.hideExpired(this.time.earliestMs);
@@ -239,7 +246,7 @@ export class KeyCell {
     this.put({ kind: 'string', bytes, contentType: this.as('string')?.contentType ?? '' });
   }
 
-  /** Applies the buffered edits of a large collection now, so that too many do not pile up until the operation finishes. */
+  /** Applies the buffered edits of a large collection now, so that they do not accumulate until the end of the operation. */
   makeEdits(): void {
     if (this.#value?.kind === 'hash') this.#value.removeSomeExpired();
     const stored = this.#value && storedOf(this.#value, this.treesFromBytes);

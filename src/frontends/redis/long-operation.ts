@@ -12,8 +12,8 @@ import { clientLimits } from '../client-limits.ts';
 import { CommandError, StoppedOperation } from './reply.ts';
 
 /**
- * The clocks that decide when a script or transaction pauses, and when it is stopped. They measure work within one event-loop tick, which
- * takes no virtual time, so the simulator freezes them (sim/kernel/alarm.ts).
+ * The clocks that decide when a script or transaction pauses, and when it is stopped. The simulator freezes them, because they measure work
+ * within one event-loop tick, which takes no virtual time (sim/kernel/alarm.ts).
  */
 export const operationClock = {
   /** Milliseconds on the monotonic clock. */
@@ -39,8 +39,8 @@ export class LongOperation<Result> {
   #usedMs = 0;
 
   /**
-   * Runs the next time slice. Returns the result if the operation has finished, and `unfinished` otherwise. Throws `StoppedOperation` once the
-   * operation exceeds its CPU limit. Without `versionOf`, runs all parts without pausing.
+   * Runs the next time slice. Returns the result if the operation has finished, and `unfinished` otherwise. Throws `StoppedOperation` once
+   * the operation exceeds its CPU limit. Without `versionOf`, runs all parts without pausing.
    */
   goOn(versionOf: VersionOf | undefined, begin: () => MaybeParts<Result>): Result | 'unfinished' {
     if (versionOf === undefined) {
@@ -61,7 +61,8 @@ export class LongOperation<Result> {
       return this.#nextPart();
     } catch (error) {
       this.end();
-      // The paused run used the pages loaded for an earlier call. Restart, to find out which pages the current call lacks.
+      // The paused run was reading the B+tree pages loaded for an earlier call of `goOn`. Restart it, to find out which pages are missing
+      // in the current call.
       if (error instanceof MissingPages) return this.goOn(versionOf, begin);
       throw error;
     }

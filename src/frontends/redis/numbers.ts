@@ -114,7 +114,7 @@ function decimalOf(word: Buffer): bigint {
   if (binary !== undefined) {
     const { isNegative, exponent } = binary;
     const units = binary.digits * 10n ** BigInt(fractionDigitsMax);
-    // Without this, `0x0p999999999` would be shifted by a billion bits.
+    // Without this check, `0x0p999999999` would be shifted by a billion bits.
     if (units === 0n) return 0n;
     const places = BigInt(-exponent);
     const size = exponent >= 0 ? units << -places : (units + (1n << (places - 1n))) >> places;
@@ -124,7 +124,7 @@ function decimalOf(word: Buffer): bigint {
   const fraction = behind + alone;
   const digits = (whole + fraction).replace(/^0+/, '');
   const shift = fractionDigitsMax - fraction.length + Number(exponent);
-  // Without this, `0e999999999` would be a number of a billion digits.
+  // Without this check, `0e999999999` would be a number of a billion digits.
   if (digits === '' || digits.length + shift < 0) return 0n;
   const power = 10n ** BigInt(Math.abs(shift));
   const value = shift >= 0 ? BigInt(digits) * power : (BigInt(digits) + power / 2n) / power;
@@ -147,7 +147,8 @@ function floatWordOf(bytes: Uint8Array): Buffer {
 function rounded(value: number): string {
   const text = value.toExponential(16);
   const end = text.indexOf('e');
-  // A tie: a number with exactly `places` binary places also has that many decimal places, so it has 18 digits and ends in 5.
+  // Detect a rounding tie. A number with exactly `places` binary places also has that many decimal places, so it has 18 significant digits,
+  // of which the last is 5.
   const places = 17 - Number(text.slice(end + 1));
   const isTie = Number.isInteger(value * 2 ** places) && !Number.isInteger(value * 2 ** (places - 1));
   const last = Number(text[end - 1]);

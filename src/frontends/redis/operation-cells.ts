@@ -1,4 +1,10 @@
-/** One run of an operation (`operation.ts`): the cells of all keys that its commands access. Changes to the cells take effect together. */
+/**
+ * One run (attempt) of an operation, such as a command, script or transaction (`operation.ts`). It holds a cell for each key that the
+ * commands access, and the changes to all cells take effect together. A cell (`KeyCell`) is the in-memory working copy of one key.
+ *
+ * A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit. Plain reads and writes use
+ * quorums, without Paxos.
+ */
 
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
 import { matchesGlob } from '../../core/glob.ts';
@@ -22,10 +28,13 @@ import { CommandError, crossSlot } from './reply.ts';
 import { seededRandom } from './seeded-random.ts';
 import { areTogether, type ServerView, type Session } from './session.ts';
 
-/** An access path. `look` is a dry run on a plain read: changes are discarded, and other keys appear to be missing. */
+/**
+ * How the operation accesses the store (its access path). `look` is a dry run on a plain read: changes are discarded, and all keys but the
+ * first appear to be missing.
+ */
 export type OperationPath = Way | 'look';
 
-/** Aborts a run that accesses a key which its access path has not read. The operation may restart with this key. */
+/** Aborts a run that accesses a key that has not been read from the store. The operation may restart with this key added. */
 export class KeyWanted extends Error {
   readonly key: Buffer;
 
@@ -148,7 +157,7 @@ export class OperationCells implements OperationOfCells {
   beside(name: Buffer, database: number): KeyCell {
     const { server, way, keys } = this.#operation;
     if (way === 'look') return new KeyCell(undefined, this, { name, database });
-    // On a plain access path, multi-key work declares all its keys, so a single-key run has hit an undeclared key.
+    // On a plain access path, multi-key work declares all its keys up front. So if only one key was declared, this key has not been read.
     if (!this.#isTogether && keys.length < 2) throw new KeyWanted(name);
     const view = database === server.database.index ? server : server.databases.at(database);
     if (view === undefined) throw new CommandError('ERR DB index is out of range');

@@ -144,7 +144,8 @@ class Queue {
     if (sessions.length > 0 && this.#server.wallNow() > this.#joinUntilMs) return;
     const isBegun = sessions.length > 0;
     for (const { session } of this.waiting.slice(sessions.length)) {
-      // After a stall, a batch waits until closed connections are detected. A request that joined later would skip that wait.
+      // After this process was stalled (frozen), a batch is held back until connections that closed during the stall have been detected. A
+      // request that joined the batch after it began would bypass that check.
       const { sentAfterStalls } = session;
       if (isBegun && this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
       sessions.push(session);
@@ -161,7 +162,7 @@ class Queue {
     const endMs = wallNow() + batchCpuMsMax;
     return runInOrder(
       parts,
-      // The node itself drops a batch only if all its clients have disconnected.
+      // Check each client here, because the node drops a batch only if all of its clients have disconnected.
       (part) => (node.isLeftBehind(part.session) ? leftBehind : part.work(cell)),
       () => (wallNow() > endMs ? 'end' : 'go on'),
     );

@@ -1,7 +1,7 @@
 /**
- * An operation: a unit of work on the cells of some keys, such as a command, a script, a transaction or a batch of these. It runs for any
- * number of clients, including none. Once it has taken effect, it reports to its clients, raises its keyspace events and sends its pub/sub
- * messages.
+ * An operation: a unit of work on some keys, such as a command, a script, a transaction or a batch of these. Each key is accessed through a
+ * cell (`KeyCell`), a mutable in-memory copy of its value. It runs for any number of clients, including none. Once it has taken effect, it
+ * records its writes in the clients' sessions, raises its keyspace events and sends its pub/sub messages.
  *
  * The work may run several times, each time on fresh cells (`operation-cells.ts`), and only the last run counts.
  */
@@ -56,7 +56,7 @@ const noKey = Buffer.alloc(0);
 
 /**
  * Runs an operation. It is skipped if it has clients and all of them have disconnected. Rejects with `KeyWanted` if the work accesses a key
- * that its access path can't provide.
+ * that was not declared and cannot be read on demand.
  */
 export async function runOperation<Answer>(
   server: ServerView,
@@ -91,7 +91,8 @@ async function runWithListing<Answer>(
   { query }: ListingWanted,
 ): Promise<Answer | ErrorReply> {
   const listings = new Map(wanted.listings);
-  // All clients of a batch have the same user. No client may join from here on, since the listing would be older than its request.
+  // All clients of a batch have the same user, so any of them can list the keys. No client may join the batch from here on, since the
+  // listing would predate that client's request.
   const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
   if (session === undefined || listings.size >= listingsMax) return tooManyListings;
   const listing = await listKeys(session, query).catch(replyOfThrown);
@@ -190,7 +191,7 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
     for (const session of this.sessions) {
       session.countHolders(acknowledged);
       for (const { key, change } of session.changed === undefined ? [] : changes) {
-        // A key that was deleted from its key group leaves no version.
+        // A key that is stored inside a key group's record has no tombstone, and so no version, after it is deleted.
         const isGone = change.kind === 'delete' && node.groupOf(key) !== undefined;
         session.changed?.set(keyText(keyBytes(key)), isGone ? noDot : dot);
       }
@@ -223,7 +224,7 @@ export function* runInOrder<Part>(
     } catch (error) {
       if (error instanceof StoppedOperation || error instanceof KeyWanted || error instanceof ListingWanted)
         throw error;
-      // Continue, so that later parts report their missing pages too and all pages can be fetched at once.
+      // Continue, so that later parts report their missing B+tree pages too and all pages can be fetched at once.
       if (error instanceof MissingPages) missing ??= error;
       reply = replyOfThrown(error);
     }

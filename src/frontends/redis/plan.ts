@@ -1,6 +1,9 @@
 /**
  * Plans how a call runs, before any access to the store: as a read, a plain write, an atomic update under consensus, a blocking wait, or a
  * request to another region. This is the only place that makes the choice. `run-call.ts` executes the plan.
+ *
+ * Plain reads and writes use quorums, without Paxos. A key group is a set of keys, such as those with one {hash tag}, that are replicated
+ * and updated as one unit. A key's home region is the region that executes its writes.
  */
 
 import type { Way } from '../execute-operation.ts';
@@ -55,14 +58,17 @@ export function planOf(session: Session, call: Call, when: 'at once' | 'in time'
   return { ...operationOn(session, keys, isReading ? 'read' : 'change'), queue };
 }
 
-/** The queue in which one user's scripts and transactions on a key group are batched. Other users may have other permissions. */
+/**
+ * The name of the queue in which one user's scripts and transactions on a key group are batched. Each user has a separate queue, since
+ * permissions differ between users.
+ */
 function queueOfGroup({ user }: Session, group: Uint8Array): string {
   return `group ${JSON.stringify(user?.name ?? null)} ${textOf(group)}`;
 }
 
 /** The access path of a call that never needs consensus, whatever its keys are; undefined for other calls. */
 function plainWayOf({ command: { flags, keyAt, byKey, isBlind, deletes }, words }: Call): Way | undefined {
-  // Other read-only commands may need further keys.
+  // A read-only command with neither `keyAt` nor `byKey` may need to read several keys atomically.
   if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
   if (deletes === 'plainly') return 'plain delete';
   return isBlind?.(words) === true ? 'plain write' : undefined;
@@ -106,7 +112,7 @@ export function planOfTransaction(
 ): OperationPlan | { readonly kind: 'by call' } {
   const onKeys = calls.filter(({ command }) => command.keys !== undefined);
   const { transactions } = session.server;
-  // A transaction on keys of no common key group is slower than its commands run separately.
+  // If the keys are not all in one key group, an atomic transaction is slower than running its commands separately.
   const areCostly = transactions !== 'all' && keys.length > 1 && !session.areGrouped(keys);
   if (areCostly && transactions === 'one-key' && (isWatching || onKeys.length > 1)) {
     throw crossSlot('"redisTransactions" in nodes.json allows transactions on one key only');

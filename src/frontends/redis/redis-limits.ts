@@ -26,15 +26,17 @@ export interface RedisLimits extends RequestLimits {
 }
 
 /**
- * The time slice for one batch of queued updates. The node does nothing else meanwhile, and the replicas have two seconds to reach
- * consensus.
+ * The CPU time slice for one batch of queued updates. It is short because the node does nothing else meanwhile, and the batch's Paxos round
+ * must finish within two seconds.
  */
 export const batchCpuMsMax = 50;
 
 /** A batch that has waited this long accepts no more clients, because the deadline of its first client applies to all. */
 export const joinMsMax = 500;
 
-/** Pages of keys that one script may list outside a key group. The script runs again for each page. */
+/**
+ * The maximum number of key listing pages that one script may read, unless it lists a single key group. The script is rerun for each page.
+ */
 export const listingsMax = 100;
 
 /** Memory of an argument in addition to its bytes. */

@@ -18,7 +18,7 @@ export type Reply =
   | { readonly kind: 'error'; readonly text: string; readonly encoding?: 'latin1' }
   /** `bigint` beyond 2^53. */
   | { readonly kind: 'integer'; readonly value: number | bigint }
-  /** A bulk string in RESP2. `text`, if set, has more digits than `%.17g` writes. */
+  /** A bulk string in RESP2. `text`, if set, is the number with more digits than `%.17g` would print. */
   | { readonly kind: 'double'; readonly value: number; readonly text?: string }
   /** 1 or 0 in RESP2. */
   | { readonly kind: 'boolean'; readonly value: boolean }
@@ -86,7 +86,7 @@ export function wrongType(): CommandError {
   return new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value');
 }
 
-/** Refuses an operation on keys of several key groups. The message starts like the error of Redis Cluster. */
+/** Refuses an operation whose keys cannot be updated atomically together. The message starts like the error of Redis Cluster. */
 export function crossSlot(reason: string): CommandError {
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${reason}`);
 }

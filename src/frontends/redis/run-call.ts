@@ -26,7 +26,10 @@ export function runCall(session: Session, call: Call, when?: 'at once'): Reply |
   );
 }
 
-/** `runCall` for one of several calls: it never blocks, and returns an error as its reply instead of throwing. */
+/**
+ * A variant of `runCall` for a call that is part of a larger request: it never blocks, and returns an error as its reply instead of
+ * throwing.
+ */
 export async function runAmongOthers(session: Session, call: Call): Promise<Reply> {
   try {
     return await runCall(session, call, 'at once');
@@ -75,7 +78,7 @@ export function runPlanned(session: Session, plan: OperationPlan, work: Repeated
   });
 }
 
-/** Runs a command on the cell of its first key. */
+/** Runs a command, given the working copy (`KeyCell`) of its first key. */
 export function runOn(cell: KeyCell, call: Call): MaybeParts<Reply> {
   const { command, words } = call;
   const { onKey, event, elements, script, anywhere, name } = command;

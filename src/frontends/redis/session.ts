@@ -2,6 +2,9 @@
  * A session: the state of a connection that its commands see, such as the node and the client's settings.
  *
  * Besides the store, commands change only their session.
+ *
+ * A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit. Siblings are concurrent
+ * versions of a key that are kept side by side, as in Dynamo. Plain reads and writes use quorums, without Paxos.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -50,8 +53,8 @@ export interface ServerView extends Store, KeyFollowers {
   /** Whether `FLUSHALL` is allowed. */
   readonly mayFlush: boolean;
   /**
-   * How a transaction of reads and plain writes runs if its keys share no key group: atomically (`all`), as separate commands (`batch`), or
-   * not at all (`one-key`).
+   * Applies to a transaction of only reads and plain writes whose keys share no key group. It runs atomically (`all`), as separate commands
+   * (`batch`), or not at all (`one-key`).
    */
   readonly transactions: 'all' | 'batch' | 'one-key';
   /** All nodes of the cluster, for clients in cluster mode. */
@@ -71,7 +74,7 @@ export interface ServerView extends Store, KeyFollowers {
   readonly scanPlaces: ScanPlaces;
   readonly keySample: KeySample;
   readonly waitingClients: {
-    /** Resolves once one of the keys has had data for the client, or the client's timeout has expired. */
+    /** Blocks the client. Resolves to its reply once one of the keys has data for it, or its timeout expires. */
     take(session: Session, want: Want): Promise<Reply>;
   };
   readonly memory: RequestMemory;
@@ -85,7 +88,7 @@ export interface ServerView extends Store, KeyFollowers {
 export interface OpenTransaction {
   readonly calls: readonly { readonly words: readonly Buffer[] }[];
   readonly bytes: number;
-  /** A command was refused, so none will run. */
+  /** Set if a command was refused while it was being queued. `EXEC` then runs none of the commands. */
   isBroken: boolean;
   /** Queues a command for `EXEC`. The total size of the queued commands is limited like a single request. */
   add(
@@ -169,20 +172,23 @@ export class Session implements WaitingClient {
   push: (reply: Reply) => void = () => {};
   /** Closes the connection at once. Set by the connection. */
   hangUp: (reason: string) => void = () => {};
-  /** The connection closes once all commands up to this one are answered. */
+  /** If set, the connection closes after replying to the current command and all earlier ones. */
   closing = false;
   /** The client has closed its side: queued requests need not start. */
   isGone = false;
-  /** The number of stalls known to have ended before the client sent its latest input. Set by the connection. */
+  /**
+   * How many stalls (periods in which this process was frozen) are known to have ended before the client sent its latest input. Set by the
+   * connection.
+   */
   sentAfterStalls: number | undefined = undefined;
   readonly isFarAway: boolean;
   /** The versions that a client of another region has written, by stored key; undefined for a local client. */
   readonly changed: Map<string, Dot> | undefined;
-  /** Set by `READWRITE`: reads also go to the home region of their keys. */
+  /** Set by `READWRITE`: reads also go to the home region of their keys (the region that executes their writes). */
   readsHome = false;
   lastCommand = '';
   lastCommandAtMs: number;
-  /** The fewest durable copies that any write of this connection had when it was acknowledged, since the last `WAIT`. */
+  /** The smallest number of replicas that acknowledged any write of this connection since the last `WAIT`. */
   #fewestHolders: number | undefined;
   #lastAnswered: number | undefined;
 
@@ -293,7 +299,10 @@ export class Session implements WaitingClient {
     return database.index === 0 ? key : storedKeyOf(database, key);
   }
 
-  /** The fewest durable copies of any write acknowledged since the last call; undefined before the first write. */
+  /**
+   * Returns and resets the smallest number of replicas that acknowledged any write since the last call. Without new writes, repeats the
+   * previous result. Undefined before the first write.
+   */
   takeFewestHolders(): number | undefined {
     this.#lastAnswered = this.#fewestHolders ?? this.#lastAnswered;
     this.#fewestHolders = undefined;

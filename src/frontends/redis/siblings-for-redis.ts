@@ -1,5 +1,5 @@
 /**
- * Adapts keys that keep siblings to Redis commands, which expect one value per key.
+ * Lets Redis commands, which expect one value per key, work on keys that keep siblings (concurrent versions, as in Dynamo).
  *
  * The nodes file sets a policy for each key prefix. Under `refuse`, a read of several siblings fails, and a write becomes a new sibling,
  * since its client has not merged the existing values. Under `newest`, a read returns the newest sibling, and a write replaces the siblings
@@ -70,7 +70,7 @@ export class SingleValues implements ClientRequests {
     const outcome = await this.#siblings.read(request);
     if (outcome.kind === 'missing') return { ...outcome, digest: undefined };
     if (outcome.kind === 'unavailable') return outcome;
-    // A large collection, written before the key kept siblings, is the only value.
+    // A large collection was written before siblings were enabled for the key, so it is the key's only value.
     if (outcome.isLong) return await this.#node.get(request);
     const { siblings, answered, required } = outcome;
     const newest = siblings.at(-1);
@@ -110,7 +110,7 @@ export class SingleValues implements ClientRequests {
   }
 }
 
-/** A request without its dots: the dot of one version says nothing about that version's siblings. */
+/** A request without its dots (version ids): the id of one version says nothing about that version's siblings. */
 type WithoutDots = Omit<KeyRequest, 'context' | 'writtenAs' | 'onStamped'>;
 
 function requestOf(request: ReadRequest | WriteRequest): WithoutDots {

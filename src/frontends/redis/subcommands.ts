@@ -16,7 +16,7 @@ export type Subcommands<Context, Result> = Readonly<
 /** The handler of a command with subcommands. */
 export interface SubcommandsBody<Context, Result> {
   (context: Context, words: Words): Result | Reply;
-  /** For `Command.checkSubcommand`. Redis refuses invalid subcommands on arrival, so they abort a transaction. */
+  /** For `Command.checkSubcommand`. As in Redis, an invalid subcommand is refused before it is queued, which aborts an open transaction. */
   readonly check: (words: Words) => void;
 }
 
@@ -70,7 +70,10 @@ export function defineSubcommandsOnKey(
   return defineCommand(call, traits, summary, { keys, onKey, checkSubcommand: onKey.check });
 }
 
-/** The minimum and maximum word count of each subcommand. Optional arguments lift the maximum, except for a single optional last word. */
+/**
+ * The minimum and maximum word count of each subcommand. A subcommand with optional arguments has no maximum, unless only its last word is
+ * optional.
+ */
 function countsOf(call: string): ReadonlyMap<string, { readonly least: number; readonly most: number }> {
   const counts = new Map([['help', { least: 2, most: 2 }]]);
   for (const choice of choicesOf(call.replace(/^\S+ (?:\[(.*)\]$)?/, '$1'))) {

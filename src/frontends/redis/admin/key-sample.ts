@@ -33,8 +33,8 @@ export class KeySample {
   }
 
   /**
-   * The number of keys in each database that pass `isShown`: in the whole cluster, or in this node's share for cluster-mode clients. Exact
-   * for a small store whose nodes hold all keys.
+   * The number of keys in each database that pass `isShown`: in the whole cluster, or in this node's share for cluster-mode clients. The
+   * result is exact if the sample covers the whole store and every node holds all keys.
    */
   async estimate(
     of: 'cluster' | 'share',
@@ -73,7 +73,7 @@ export class KeySample {
     return sample;
   }
 
-  /** Adds the number of keys to the entry of a key group, from the group's record. */
+  /** If the entry is the record of a key group (several keys stored as one record), adds the number of keys in the group. */
   async #withGroupKeys(entry: KeyEntry): Promise<KeyEntry> {
     const { node } = this.#store;
     const group = node.groupOf(entry.key);

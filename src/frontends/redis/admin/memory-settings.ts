@@ -17,7 +17,7 @@ export function isMemorySetting(name: string): name is MemorySetting {
 
 const [evicts, keeps] = ['allkeys-lru', 'noeviction'] as const;
 
-/** The policy that a node's clients have set before they set a size. */
+/** The eviction policy that clients last set on each node. It is remembered here because they may set it before they set a size. */
 const wantedPolicies = new WeakMap<NodeApi, string>();
 
 export interface MemoryStatus {
@@ -58,8 +58,7 @@ export async function setMemory(
   if (isFull !== (all !== undefined) || (isFull && bytes !== all?.bytes)) {
     const trimmer = node.caches;
     if (trimmer === undefined) throw refusal('maxmemory', 'this node keeps no caches');
-    // A cache of all keys must be the only cache. Other caches stay in the list, so that the refusal names
-    // them.
+    // A cache of all keys must be the only cache. Other caches stay in the list, so that the resulting error can name them.
     const next = isFull ? [{ prefix: '', bytes }, ...caches.filter(({ prefix }) => prefix !== '')] : [];
     // As in Redis, a small size needs no confirmation.
     await trimmer.set(next, { isConfirmed: true }).catch((error: unknown) => {

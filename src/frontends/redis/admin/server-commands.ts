@@ -182,7 +182,7 @@ function waitForSync(session: Session, words: Words): Reply {
   throw new CommandError('ERR WAITAOF cannot be used unless "durability" in nodes.json is "always"');
 }
 
-/** The fewest durable copies of any write of the connection since its last `WAIT`. Throws for an invalid timeout. */
+/** The smallest number of replicas that acknowledged any write of the connection since its last `WAIT`. Throws for an invalid timeout. */
 function holdersOf(session: Session, timeout: Buffer | undefined): number {
   if (integerOf(timeout, 'timeout') < 0) throw new CommandError('ERR timeout is negative');
   return session.takeFewestHolders() ?? session.node.ring().quorum.n;
@@ -263,7 +263,7 @@ function refusedSetting(name: string, problem: string): CommandError {
   return new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${problem}`);
 }
 
-/** Redis' settings, as far as they have a true value here. */
+/** The Redis settings that have a meaningful value in this store. */
 function settingsOf(session: Session): Readonly<Record<string, string | number>> {
   const { all, policy } = memoryStatusOf(session.node);
   return {

@@ -24,8 +24,8 @@ import { nothingTaken, WaitIsOver, type Taken, type Want } from './take-request.
 import { newestOf } from '../../../replica/requests/request-outcomes.ts';
 
 /**
- * The empty reply for a client that closed its side while blocked. If it still reads, it sees the connection close, and may retry on a new
- * connection.
+ * The reply, of zero bytes, for a client that half-closed its connection while blocked. If the client is still reading, it sees the
+ * connection close, and may retry on a new connection.
  */
 export const leftWaiting: Reply = { kind: 'several', replies: [] };
 
@@ -45,7 +45,7 @@ export class Waiter implements SessionWaiter {
   cancelTimer: () => void = () => undefined;
   readonly #settle: (reply: Reply) => void;
   #isAnswered = false;
-  /** Unblocks the client if the pop in flight finds nothing for it. */
+  /** The deferred action that unblocks the client. It runs if the pop in flight finds nothing for the client. */
   #last: (() => void) | undefined;
 
   constructor(session: Session, want: Want, settle: (reply: Reply) => void) {
@@ -128,9 +128,12 @@ class Queue {
   readonly #waiters = new Set<Waiter>();
   /** The version that was read last. Only new clients still have to be checked against it. */
   #seen: string | undefined;
-  /** New clients that arrived after the last read started. That read may miss a write that they have seen acknowledged. */
+  /**
+   * New clients that arrived after the last read started. That read does not count for them, since it may miss a write that was
+   * acknowledged before they arrived.
+   */
   readonly #arrived = new Set<Waiter>();
-  /** New clients at their first read. Only for them is a key of another type an error. */
+  /** New clients for which the current read is the first. Only these clients get `WRONGTYPE` if the key has another type. */
   readonly #entering = new Set<Waiter>();
   /** The current or most recent read, and the read that is queued after it. */
   #current = Promise.resolve();
@@ -167,7 +170,9 @@ class Queue {
     return this.look();
   }
 
-  /** Resolves once a read of the key has started after this call, and has served the clients that it could. */
+  /**
+   * Reads the key and serves the clients for which it has data. Resolves once a read that started after this call has been fully handled.
+   */
   look(): Promise<void> {
     this.#next ??= this.#current.then(() => {
       this.#next = undefined;
@@ -206,7 +211,7 @@ class Queue {
     if ('kind' in found) return this.#fail(found, isTemporary(found));
     this.problem = undefined;
     for (const [waiter, reply] of found.answers) waiter.end(reply);
-    // The queue of another key may have been faster.
+    // The queue of another key may have served, or be serving, some of these clients by now.
     const batch = found.batch.filter((waiter) => this.#isFree(waiter));
     if (batch.length > 0) await this.#give(batch);
     this.#entering.clear();
@@ -274,11 +279,11 @@ class Queue {
     }
   }
 
-  /** Pops for as many clients as the value has elements for, in one atomic update. */
+  /** In one atomic update, pops elements for the clients of the batch, in order, until the key is empty or the time slice ends. */
   async #give(batch: readonly Waiter[]): Promise<void> {
     const server = this.#server;
     for (const waiter of batch) waiter.isBusy = true;
-    /** The clients for which any run of the update has popped an element. Only the last run counts. */
+    /** The clients for which any attempt of the update has popped an element. They are told if the update's outcome is unknown. */
     const tried = new Set<Waiter>();
     const give: Repeated<Given> = (cell) => {
       const { expiresAtMs } = cell;
@@ -353,7 +358,7 @@ export class WaitingClients {
   /** The queues by key. */
   readonly #queues = new Map<string, Queue>();
 
-  /** Resolves once one of the keys has had data for the client, or the client's timeout has expired. */
+  /** Blocks the client. Resolves to its reply once one of the keys has data for it, or its timeout expires. */
   take(session: Session, want: Want): Promise<Reply> {
     return new Promise((settle) => {
       const waiter = new Waiter(session, want, settle);

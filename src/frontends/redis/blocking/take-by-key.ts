@@ -1,4 +1,4 @@
-/** Pops or reads from keys of no common key group, in one operation per key, and blocks the client if no key has data. */
+/** Pops or reads from a command's keys in a separate operation for each key, and blocks the client if no key has data. */
 
 import { CommandError, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
@@ -7,7 +7,7 @@ import { notTogether, type OperationPath } from '../operation-cells.ts';
 import { runOperation } from '../operation.ts';
 import { nothingTaken, replyOfTaken, type Want } from './take-request.ts';
 
-/** Resolves once one of the keys has had data for the client, or the timeout has expired. Throws `CommandError`. */
+/** Resolves to the reply once one of the keys has data for the client, or the timeout expires. Throws `CommandError`. */
 export async function takeOrWait(session: Session, keys: readonly Buffer[], want: Want): Promise<Reply> {
   if (want.timeoutMs === undefined) return await takeAtOnce(session, want);
   if (want.isReading !== true && keys.some((key) => session.keepsSiblings(key))) {

@@ -21,15 +21,18 @@ export interface Want {
    * Throws `CommandError` for a key of another type, and `WaitIsOver` if there will never be data.
    */
   readonly take: (cell: KeyCell, at: number, look: 'first' | 'later') => Taken | undefined;
-  /** Throws the error that a first `take` would throw. For multi-key calls, which must not fail after changing some of their keys. */
+  /**
+   * Throws the error that the first call of `take` would throw, without changing anything. A multi-key call checks all keys first, because
+   * it must not fail after changing some of them.
+   */
   readonly check?: (cell: KeyCell, at: number) => void;
   /** Set if every key with data contributes to the reply. Merges the replies of these keys. */
   readonly join?: (replies: readonly Reply[]) => Reply;
   /** The reply of a non-blocking call if no key has data; by default `nothingTaken`. */
   readonly none?: Reply;
   /**
-   * Clients with the same string are equivalent: if one finds nothing in a key, neither do the others. Undefined if no client is
-   * equivalent.
+   * Returns an equivalence class for this client and the key at index `at`: if one client of a class finds nothing in the key, neither will
+   * the others. Undefined if the client must be checked individually.
    */
   readonly alike: (at: number) => string | undefined;
   /** The client only reads, so all equivalent clients get the same reply. */
@@ -53,7 +56,7 @@ export function orEndWait<Result>(look: () => Result): Result {
   }
 }
 
-/** Takes within an operation that covers all the keys. `cell` is the cell of any of these keys. */
+/** Pops or reads within an operation that covers all the keys. `cell` is the working copy of any one of these keys. */
 export function takeInOperation(cell: KeyCell, want: Want): Reply {
   for (const [at, key] of want.keys.entries()) want.check?.(cell.beside(key), at);
   const replies: Reply[] = [];

@@ -172,7 +172,8 @@ function moveElement([, , destination = Buffer.alloc(0)]: Words, from: End, to: 
     const putBack = (source: KeyCell): void => {
       const list = source.beside(destination);
       const items = list.as('list');
-      // If both lists are the same, the item is still there. From a different list, a client may have popped it since.
+      // If source and destination are the same list, nothing was removed. Otherwise, another client may have popped the item from the
+      // destination in the meantime.
       if (list === source || items?.at(to === 'head' ? 0 : items.size - 1) !== taken[0]) return;
       takeItems(list, 1, to);
       addItems(source, taken, from);

@@ -1,7 +1,7 @@
 /**
  * Detects cluster-mode clients. Such a client believes that each node owns a share of the slots, so it queries every node for lists and
- * counts, and adds up the replies. A node therefore replies to it only for the share that the client was given, and to all other clients
- * for the whole cluster.
+ * counts, and adds up the replies. So a node's reply to such a client covers only the slots that the client believes this node owns (the
+ * node's share). Replies to all other clients cover the whole cluster.
  *
  * A connection does not declare its mode. But a cluster-mode client asks some node for the topology, perhaps on a connection that it closes
  * at once, and then routes each key by that topology. All nodes are notified which client has asked, identified by host and library. A
@@ -9,8 +9,9 @@
  *
  * - has asked for the topology itself,
  * - or has sent several keys, and none to the wrong node,
- * - or names its library, and either is the client's first connection at this node to need a share, or was opened soon after a
- *   topology request (a program may have several cluster-mode clients).
+ * - or names its library, and is the client's first connection at this node to send a command whose reply depends on the mode. A later
+ *   connection that names its library also counts if it was opened soon after a topology request, since a program may have several
+ *   cluster-mode clients.
  *
  * Any other connection may well be a plain client on the same host, such as `redis-cli`, which names no library.
  */
@@ -25,7 +26,7 @@ export type Share = (slot: number) => boolean;
 /** The evidence about a connection's mode. */
 interface Seen {
   hasAsked: boolean;
-  /** The connection has been given a share. */
+  /** The connection has been classified as cluster-mode. */
   isIn: boolean;
   /** The slots of its first keys. */
   readonly slots: number[];
@@ -49,7 +50,10 @@ interface Question {
   readonly node: string;
 }
 
-/** The number of keys to sample. It is rare that this many keys of a plain client all belong to the node that it uses. */
+/**
+ * The number of keys to sample. A standalone-mode client is unlikely to send this many keys that all happen to be in the slots of the node
+ * it is connected to.
+ */
 const keysSeen = 4;
 /** The number of topologies kept per client, which may have received several while nodes went down and came back. */
 const listsKept = 8;
@@ -130,7 +134,10 @@ export class ClusterClients {
     return this.#told.has(clientName);
   }
 
-  /** The share of slots that this node reports to a connection; undefined for a plain client, which gets everything. */
+  /**
+   * The share of slots that this node reports to a connection; undefined for a standalone-mode client, whose replies cover the whole
+   * cluster.
+   */
   shareOf(session: Connection): Share | undefined {
     const told = this.#told.get(session.clientName);
     const up = told?.at(-1);

@@ -1,6 +1,6 @@
 /**
- * `CLUSTER` and the other commands that cluster-mode clients send. The nodes are presented as masters without replicas that share the
- * slots. So clients spread their load, and switch to the other nodes when a node fails.
+ * `CLUSTER` and the other commands that cluster-mode clients send. Each node is presented as a master without replicas, and the slots are
+ * divided among the nodes. So clients spread their load, and switch to the other nodes when a node fails.
  */
 
 import { readsAsDeleted } from '../../../core/record/record.ts';

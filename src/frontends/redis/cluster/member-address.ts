@@ -10,7 +10,7 @@ export interface ClientRoute {
   readonly localAddress: string;
 }
 
-/** The node with the host by which this client reaches it. */
+/** Returns the member with its host replaced by the address at which this client can reach it. */
 export function reachable(
   member: ClusterMember,
   { server, address, localAddress }: ClientRoute,

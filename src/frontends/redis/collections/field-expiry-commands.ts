@@ -1,6 +1,6 @@
 /**
  * Hash field expiry: the `HEXPIRE` family of Redis 7.4, `HGETEX` and `HSETEX`. Like the expiry of a key, it is set and checked against the
- * clocks of a majority (core/time-bounds.ts).
+ * clocks of a majority of nodes (core/time-bounds.ts).
  */
 
 import { hasPassed, remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
@@ -93,7 +93,7 @@ function expire(cell: KeyCell, words: Words, option: ExpiryOption): Reply {
   const hash = fieldsFor(cell, names);
   const results = names.map((name) => {
     if (!hash.has(name)) return replies.missing;
-    // No expiry counts as later than any time.
+    // A field without an expiry is treated as having an infinite TTL.
     const current = hash.expiryOf(name) || Infinity;
     const isMet = {
       nx: current === Infinity,

@@ -102,7 +102,7 @@ function readRange(cell: KeyCell, words: Words, named: RangeDirection): Reply {
 }
 
 /**
- * The members that a call of `ZRANGE` asks for, or a call of a variant whose name implies options. Throws
+ * The members selected by `ZRANGE`, or by a variant such as `ZREVRANGE`. `named` holds the options that the variant's name implies. Throws
  * `CommandError`.
  */
 export function selectedIn(
@@ -111,7 +111,7 @@ export function selectedIn(
   named: RangeDirection,
 ): { readonly members: readonly ScoredMember[]; readonly withScores: boolean } {
   const { kind, isReverse, withScores, offset, limit } = rangeRequestOf(words, named);
-  // Scores and names are given in the direction of the reply.
+  // With `REV`, score and lexicographical bounds are given as max, then min.
   const [low, high] = isReverse && kind !== 'rank' ? [words[3], words[2]] : [words[2], words[3]];
   const selection = selectionOf(kind, low, high);
   const scores = scoresOf(cell);

@@ -70,7 +70,7 @@ function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
     prefixes.map((prefix) => `${sign}${prefix.replaceAll(/[\\*?[\]]/g, String.raw`\$&`)}*`);
   return {
     flags: ['on', ...(user.isForStrangers ? ['nopass'] : [])],
-    // Redis shows SHA-256 hashes, which only tokens have here. Passwords use a hash that is harder to crack.
+    // Redis shows SHA-256 hashes. Here only tokens are stored as SHA-256; passwords use a hash that is harder to crack, and are not shown.
     passwords: token === undefined ? [] : [Buffer.from(token.slice(8), 'base64').toString('hex')],
     commands: ['+@all', ...exceptionsOf(user, all)].join(' '),
     keys: [...rules('~', isAdmin ? [''] : write), ...rules('%R~', isAdmin ? [] : read)].join(' '),
@@ -78,7 +78,10 @@ function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
   };
 }
 
-/** The rules for commands that a user may not send on any key. Each command is followed by its subcommands whose permission differs. */
+/**
+ * The ACL rules that deny commands to a user regardless of keys. A command's rule is followed by rules for those subcommands that are
+ * exceptions to it.
+ */
 function exceptionsOf(user: User, commands: readonly Command[]): readonly string[] {
   return commands.flatMap(({ name, permissions, keys }) => {
     // Access to keys is expressed by the key patterns.

@@ -10,7 +10,7 @@ import { keysAtOnce } from '../several-keys.ts';
 import { PendingQueue } from './pending-queue.ts';
 import { pendingOf, PendingReply, type Requester } from './pending-reply.ts';
 
-/** A call, or a transaction, for which `words` is undefined. */
+/** A single call or a transaction. `words` is undefined for a transaction. */
 export interface CallAside {
   readonly words?: readonly Buffer[];
   /** A thrown error becomes the reply. */
@@ -39,7 +39,7 @@ export class CallsAside implements Requester {
     this.#whole = whole;
   }
 
-  /** Resolves to the replies of the calls that were started, which is at least one call. */
+  /** Resolves to the replies of the calls that were started. At least one call is always started. */
   async run(calls: readonly CallAside[]): Promise<readonly Reply[]> {
     const begun: PendingReply[] = [];
     for (const { words, run } of calls) {

@@ -68,7 +68,7 @@ export const clientCommands: readonly Command[] = [
 
 function client(session: Session, words: Words): Reply | Promise<Reply> {
   const name = optionOf(words[1]);
-  // `CLIENT LIST` shows the subcommand in a field, so it must not contain separators.
+  // `CLIENT LIST` shows the subcommand in a field, so record only names without separators.
   if (/^[a-z-]+$/.test(name)) session.lastCommand = `client|${name}`;
   return subcommands(session, words);
 }
@@ -114,7 +114,10 @@ export function answerAboutClients(server: ServerView, words: Words, by?: Sessio
   }
 }
 
-/** `answerAboutClients` of all nodes. A cluster-mode client gets only this node's part, since it queries each node and adds up. */
+/**
+ * `answerAboutClients` of all nodes. A cluster-mode client gets only this node's part, since it queries each node and merges the replies
+ * itself.
+ */
 async function answersOfAll(session: Session, words: Words): Promise<readonly AnswerAboutClients[]> {
   const { server } = session;
   const own = answerAboutClients(server, words, session);

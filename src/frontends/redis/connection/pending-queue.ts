@@ -3,8 +3,9 @@
  *
  * Requests on different keys run concurrently. Requests on the same key keep their order. A request with no key or several keys runs alone.
  * The exceptions:
- * - Plain writes of one key overlap: the node timestamps them in order, so the last write wins, and they share an fsync.
- * - Atomic updates of one key, such as `INCR`, and scripts on one key group overlap, since they are batched in order.
+ * - Plain (non-Paxos) writes of one key overlap: the node timestamps them in order, so the last write wins, and they share an fsync.
+ * - Atomic updates of one key, such as `INCR`, and scripts on one key group (keys stored as one unit, such as those with one {hash tag})
+ *   overlap, since they are batched in order.
  * - Requests for another region overlap, since that region orders them.
  * - A pub/sub message is sent once all earlier requests are done, but later requests don't wait for its delivery.
  * - A write that can wake a blocked client waits for all earlier writes, so that the woken client sees their results.
@@ -49,7 +50,7 @@ export class PendingQueue {
     if (head === undefined) return;
     this.head = head.next;
     if (this.head === undefined) this.#tail = undefined;
-    // Otherwise a request that survived a garbage collection would keep all later ones in memory.
+    // Unlink the request. Otherwise, once promoted to the old generation, it would keep all later requests in memory.
     head.next = undefined;
     this.length--;
   }
@@ -87,7 +88,7 @@ export class PendingQueue {
   /** Whether a request may start while the current requests are running. */
   allows(next: PendingReply): boolean {
     if (this.running === this.#runningAhead) return true;
-    // Sent one by one, each request would take a round trip.
+    // Forward requests to the other region concurrently. Sent one by one, each would cost a cross-region round trip.
     if (next.isForHome && this.running === this.#runningAtHome) return true;
     if (next.access === 'ahead') return false;
     if (next.access === 'alone') return next.followsTogether && this.#isAllOf(next.token);
@@ -127,7 +128,7 @@ export class PendingQueue {
   }
 }
 
-/** A large value is stored in a separate tick, and no later write may overtake it. */
+/** Only small plain writes may overlap: a large value is stored in a later event-loop tick, so a later write could overtake it. */
 function isShortPlainWrite({ isPlain, access, requestBytes }: PendingReply): boolean {
   return isPlain && access === 'write' && requestBytes <= limits.batchBytesMax;
 }

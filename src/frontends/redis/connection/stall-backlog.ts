@@ -1,7 +1,7 @@
 /**
- * Distinguishes requests that waited in the kernel during a stall of this process from requests that were sent after the stall. If the
- * client has disconnected, the node drops a request that waited (replica/requests/stall-detector.ts). A later request runs, as in Redis: its
- * client has merely closed without waiting for the reply.
+ * Distinguishes requests that waited in the kernel while this process was stalled (frozen) from requests that were sent after the stall.
+ * The difference matters if the client has disconnected. A request that waited is then dropped (replica/requests/stall-detector.ts). A
+ * request sent after the stall still runs, as in Redis: its client has merely closed without waiting for the reply.
  *
  * Open connections are read in the first event-loop tick after the stall. Pending connections are accepted one per tick, so the backlog is
  * empty once a tick accepts none.
@@ -11,7 +11,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { NodeApi } from '../../../replica/node-api.ts';
 
-/** Node publishes every accepted connection here, whatever its protocol. */
+/** The diagnostics channel on which Node.js publishes every accepted connection, whatever its protocol. */
 const acceptChannel = 'net.server.socket';
 /** After a pause of the whole machine, the kernel has packets to deliver first. */
 const deliveryMs = 50;

@@ -34,7 +34,7 @@ const functionSyntax =
   'KILL | DUMP | RESTORE serialized-value [FLUSH | APPEND | REPLACE]';
 
 export function functionCommands(runner: ScriptRunner): readonly Command[] {
-  /** A process may have several nodes, as in a simulation. */
+  /** Kept per node, because one process may host several nodes, as in a simulation. */
   const byNode = new WeakMap<NodeApi, StoredLibraries>();
   const librariesOf = ({ node }: Session): StoredLibraries => {
     const stored = byNode.get(node) ?? new StoredLibraries((code) => loadLibrary(code, runner));
@@ -64,7 +64,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
       `scripting ${isReadOnly ? 'readonly 7.0.0 needs:script' : 'write 7.0.0 denyoom'} noscript skip_monitor no_mandatory_keys stale`,
       summary,
       {
-        // Later requests would overtake the call while it fetches the libraries.
+        // Run the call alone: otherwise later pipelined requests would overtake it while it fetches the libraries.
         isAlone: () => true,
         prepare,
         isReading: (words) => functionOf(words)?.script.isReadOnly === true,

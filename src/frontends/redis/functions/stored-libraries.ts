@@ -16,7 +16,10 @@ import { runOperation } from '../operation.ts';
 import type { Libraries, Library } from './library.ts';
 import { inFirstDatabase } from '../databases.ts';
 
-/** The hash that maps each library's name to its code. The empty name holds a version marker, which changes with every update. */
+/**
+ * The hash that maps each library's name to its code. The field with the empty name holds a version marker, which changes with every
+ * update.
+ */
 export const storedLibrariesKey = Buffer.concat([keptPrefix, Buffer.from('functions')]);
 
 /** Every node holds all libraries in memory. Applications have a few libraries of a few kilobytes each. */

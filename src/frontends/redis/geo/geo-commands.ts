@@ -51,7 +51,7 @@ interface Search {
   readonly count: number;
   /** `ANY`: the search stops at the first matches, which need not be the nearest. */
   readonly isAny: boolean;
-  /** The extras that are returned or stored with the members. */
+  /** The options that add data to each member, such as `withdist` or `storedist`. */
   readonly shows: ReadonlySet<string>;
 }
 
@@ -296,8 +296,8 @@ function optionsFrom(words: Words, known: Start & { readonly extras?: RegExp }):
   let [count, isAny] = [Infinity, false];
   const shows = new Set<string>();
   const isFixed = area !== undefined;
-  // An option may be repeated, as go-redis does, and the last occurrence wins. Alternatives, such as `BYRADIUS` and `BYBOX`, exclude each
-  // other.
+  // An option may be repeated (go-redis does this), and the last occurrence wins. Alternatives, such as `BYRADIUS` and `BYBOX`, exclude
+  // each other.
   const given = new Set<string>();
   const mayBe = (option: string, other: string): boolean => {
     if (isFixed || given.has(other)) return false;

@@ -1,6 +1,9 @@
 /**
- * The wire format of one client's calls that are forwarded to the home region of their keys, and of the response. The parts of a request
- * are the watched keys and the words of each call. The parts of a response are the replies, already encoded for the client.
+ * The wire format of one client's calls that are forwarded to the home region of their keys, and of the response. A message has a head and
+ * a list of binary parts. A request's parts are the watched keys and the words of each call. A response's parts are the replies, already
+ * encoded for the client.
+ *
+ * A key's home region is the region that executes its writes.
  */
 
 import type { User } from '../../access/users.ts';
@@ -18,7 +21,7 @@ export interface CallsHead {
   readonly steps: readonly OperationHead[];
 }
 
-/** A call, or a transaction, which has one reply. */
+/** One call, or one transaction. Either gets exactly one reply. */
 interface OperationHead {
   /** How many words each call has. */
   readonly words: readonly number[];
@@ -28,8 +31,11 @@ interface OperationHead {
 
 /** The head of a response. There may be fewer replies than `steps`: the remaining calls have not started. */
 export interface AnswersHead {
-  /** The fewest durable copies of any write; undefined if nothing was written. */
+  /** The smallest number of replicas that acknowledged any of the writes; undefined if nothing was written. */
   readonly holders: number | undefined;
-  /** The new versions, whose keys follow the replies. An empty string stands for a key that was deleted from its key group. */
+  /**
+   * The version ids of the changed keys. The keys themselves follow the replies in the binary parts. An empty string means that the key was
+   * deleted from a key group (several keys stored as one record), which leaves no version.
+   */
   readonly changed: readonly string[];
 }

@@ -1,5 +1,6 @@
 /**
- * Forwards calls to the home region of their keys. The whole call is sent, and the replies come back encoded for the client.
+ * Forwards calls to the home region of their keys, which is the region that executes their writes. The whole call is sent, and the replies
+ * come back encoded for the client.
  *
  * The calls of a connection keep their order, and are batched: while one batch is in flight, later calls wait, and then share one round
  * trip. A blocking call is sent alone, since it would delay the replies to other calls.
@@ -39,13 +40,13 @@ export function sendCall(session: Session, region: string, call: Call): Promise<
 }
 
 /**
- * Runs a call in another region without blocking. A blocking command is sent as a one-call transaction, which home regions of every release
- * answer at once.
+ * Runs a call in another region without blocking. A blocking command is sent as a one-call transaction, because a transaction never blocks,
+ * whichever release the home region runs.
  */
 export async function sendCallAtOnce(session: Session, region: string, call: Call): Promise<Reply> {
   if (!call.command.isBlocking) return await sendCall(session, region, call);
   const reply = await sendTransaction(session, { region, calls: [call], watched: [] });
-  // An error in place of the array refuses the whole transaction.
+  // If the reply is an error instead of an array, the whole transaction was refused.
   return reply.kind === 'encoded' ? replyOfBytes(reply.value.subarray(arrayOfOne.length)) : reply;
 }
 
@@ -184,7 +185,7 @@ async function sendWaiting(
   operations: readonly SentOperation[],
 ): Promise<readonly Reply[]> {
   const leaving = new AbortController();
-  /** How to reply if the call is cancelled without an element. The first entry wins. */
+  /** Each cancellation adds a function that makes the reply, in case nothing was popped. Only the first function is used. */
   const endings: (() => Reply)[] = [];
   const leave = (end: () => Reply): void => {
     endings.push(end);

@@ -1,7 +1,8 @@
 /**
  * Runs the calls that other regions forward to this home region (sent-calls.ts), with the same concurrency as a pipeline.
  *
- * The sending region knows the users, and includes their permissions. So calls of users with different permissions never share a batch.
+ * A key's home region is the region that executes its writes. The sending region authenticates the users, and sends their permissions with
+ * the calls. Calls of users with different permissions never share a batch.
  */
 
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
@@ -42,7 +43,7 @@ export function serveDistantCalls(server: ServerView): void {
   /** One view of the frontend per set of permissions. */
   const views = new Map<string, ServerView>();
   const viewFor = (rights: CallsHead['rights']): ServerView => {
-    // With the same view, these calls share the per-key queues of this region's own calls.
+    // Without users, reuse the local view, so that forwarded calls share the per-key queues of this region's own calls.
     if (rights === undefined && server.access.users === undefined) return server;
     const name = JSON.stringify(rights ?? null);
     const view = views.get(name) ?? viewWith(server, server.access.with(rights && new Users([rights])));

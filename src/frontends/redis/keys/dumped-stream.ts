@@ -3,11 +3,11 @@
  *
  *   nodes    id of the first entry, and a listpack of entries, whose ids are deltas from that first id
  *   length · last id · first id · maximum deleted id · entries added   the last three since Redis 7.0
- *   groups   name, last id, entries read; pending entries with their deliveries; consumers with their pending ids;
- *            since Redis 8.8 the pending ids without a consumer
+ *   groups   name, last id, entries read; pending entries with their deliveries; consumers with their pending ids; since Redis 8.8 the
+ * pending ids without a consumer
  *   producers and the ids that they have sent   since Redis 8.6
  *
- * https://github.com/redis/redis/blob/7.0/src/t_stream.c draws the listpacks at `streamAppendItem`.
+ * https://github.com/redis/redis/blob/7.0/src/t_stream.c has a diagram of the listpacks at `streamAppendItem`.
  */
 
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -28,7 +28,7 @@ const idBytes = 16;
 /** Flags of a listpack entry: it is deleted, or it has the same field names as the listpack's master entry. */
 const deletedFlag = 1;
 const sameFieldsFlag = 2;
-/** The name that Redis shows for an entry without a consumer. */
+/** The consumer name that Redis shows for a pending entry that has no consumer. */
 const nobody = '';
 const half = 64n;
 const halfMax = (1n << half) - 1n;

@@ -102,7 +102,7 @@ function setExpiry(
 ): Reply {
   const conditions = conditionsOf(words);
   const expiresAtMs = instantOf(command.option, words[2], { time: cell.time, command: command.name });
-  // No expiry counts as later than any time.
+  // A key without an expiry is treated as having an infinite TTL.
   const current = cell.expiresAtMs === 0 ? Infinity : cell.expiresAtMs;
   const isMet =
     (!conditions.has('nx') || current === Infinity) &&

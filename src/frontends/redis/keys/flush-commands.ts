@@ -1,8 +1,9 @@
 /**
  * `FLUSHALL` and `FLUSHDB`: an ordinary delete of every key that exists when the command starts, one page of keys at a time.
  *
- * The reply is sent once a write quorum has deleted all keys, even for `ASYNC`, so later writes are safe. If a quorum is missed, the error
- * reports the number of deleted keys. Those keys stay deleted, and repeating the command deletes the rest.
+ * The reply is sent once a write quorum has deleted all keys, even for `ASYNC`, so the flush cannot delete writes that are sent after the
+ * reply. If a quorum is missed, the error reports the number of deleted keys. Those keys stay deleted, and repeating the command deletes
+ * the rest.
  */
 
 import { clientLimits } from '../../client-limits.ts';

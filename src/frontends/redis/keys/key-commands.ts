@@ -1,8 +1,8 @@
 /**
  * Commands on keys of any type: `DEL`, `EXISTS`, `TYPE`, `OBJECT` and others.
  *
- * `DEL` returns an exact count: each key is checked and deleted in one atomic update. That makes later plain writes of the key slower.
- * `UNLINK`, which caches send, is a read followed by a plain delete, unless the key is already under consensus.
+ * `DEL` returns an exact count: each key is checked and deleted in one Paxos round, which makes later plain (quorum) writes of that key
+ * slower. `UNLINK`, which cache libraries use, is a quorum read followed by a quorum delete, unless the key is already managed by Paxos.
  */
 
 import type { Command, KeyHandler } from '../command.ts';

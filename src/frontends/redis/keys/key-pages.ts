@@ -21,7 +21,7 @@ import { errorTextOf } from '../store-replies.ts';
 export type KeyPage = Pick<Extract<ScanOutcome, { readonly kind: 'page' }>, 'entries' | 'next'>;
 
 const firstToken: Token = { high: 0, low: 0 };
-/** Bytes of a pattern that narrow a listing. */
+/** Only this many leading bytes of a pattern are used to derive the key prefix of a listing. */
 const patternBytesMax = 1_024;
 
 /** Lists a page of keys for a script, from the client's whole database. Throws `CommandError`. */
@@ -45,7 +45,7 @@ export async function listKeys(session: Session, { cursor, pattern, count }: Key
   return { keys, cursor: scanPlaces.cursorOf(from) };
 }
 
-/** The prefix of all stored keys that match a pattern; undefined if it has no literal start. */
+/** The prefix shared by all stored keys that match a pattern; undefined if the pattern has no literal prefix. */
 export function prefixOf({ server }: Session, pattern: Buffer | undefined): Uint8Array | undefined {
   const start = pattern && literalStartOf(pattern.subarray(0, patternBytesMax));
   // A backslash at the truncation point may escape the next byte.
@@ -54,8 +54,7 @@ export function prefixOf({ server }: Session, pattern: Buffer | undefined): Uint
 }
 
 /**
- * The entries that this node shows the client: from its database and, in cluster mode, from this node's
- * share.
+ * The entries that this node shows the client: those of its database and, for a cluster-mode client, only those in this node's hash slots.
  */
 export function shownOf(session: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
   const own = ownOf(session, entries);
@@ -72,8 +71,9 @@ function ownOf({ server }: Session, entries: readonly KeyEntry[]): readonly KeyE
 }
 
 /**
- * The keys that the client may read, one page at a time. `of` selects this node's share of the client's database, the whole database, or
- * the whole store with stored key names. Other clients are served between two pages.
+ * The keys that the client may read, one page at a time. `of` selects the part of the client's database in this node's hash slots (`share`;
+ * this restricts only cluster-mode clients), the whole database, or the whole store with stored key names. Other clients are served between
+ * two pages.
  */
 export async function* pagesOf(
   session: Session,

@@ -18,7 +18,10 @@ export class LivingKeys {
     return this.expires === 0 ? 0 : Math.round(this.#ttlSumMs / this.expires);
   }
 
-  /** Counts a key if it is live, or all keys of a large key group. In a sample, each entry represents `weight` entries. */
+  /**
+   * Counts an entry unless it is deleted or expired. The entry of a large key group (keys stored as one record) counts as all of its keys.
+   * In a sample, each entry represents `weight` entries.
+   */
   add({ digest, keysOfGroup = 1 }: KeyEntry, nowMs: number, weight = 1): void {
     if (readsAsDeleted(digest, nowMs)) return;
     this.keys += keysOfGroup * weight;

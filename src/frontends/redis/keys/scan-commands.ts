@@ -5,7 +5,9 @@
  * (`scan-cursor.ts`), so it is valid at every node, never expires, and any number of scans can run. A key that exists during the whole scan
  * is returned exactly once.
  *
- * Cluster-mode clients query every node, and get each node's share.
+ * Cluster-mode clients query every node, and get from each node only the keys in its hash slots.
+ *
+ * A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -31,7 +33,7 @@ import { forEachKey } from '../several-keys.ts';
 import { runOperation } from '../operation.ts';
 
 const defaultCount = 10;
-/** A script runs again for each page that it lists, so its pages are larger. */
+/** A script is rerun for each page that it lists, so scripts get larger pages. */
 const scriptCountMin = 100;
 
 const scanSyntax = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
@@ -155,7 +157,7 @@ function readableFrom(
   };
 }
 
-/** A page with about `count` live keys, up to a limit. It must not end at its own cursor, or the scan would never advance. */
+/** A page with about `count` live keys, up to a limit. The next cursor must be past the current cursor, or the scan would never advance. */
 async function pageOfLiving(
   session: Session,
   options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly cutsGroups: boolean },
@@ -178,7 +180,7 @@ async function pageOfLiving(
     living += liveKeys(session, shownOf(session, page.entries), undefined).length;
     const isLongEnough =
       living >= count ||
-      // Key groups without the prefix have no entries, but reading them is work too.
+      // Key groups that don't match the prefix yield no entries but still cost reads, so stop once the page size has reached its maximum.
       (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
       pages >= clientLimits.redisScanPagesMax;
@@ -243,8 +245,8 @@ async function randomKey(session: Session): Promise<Reply> {
 }
 
 /**
- * Counts the keys of the cluster that the client may read. If there are too many to count, returns this node's number of keys and reports
- * no expiries, or throws `CommandError` if the client may not read all keys or is not in database 0.
+ * Counts the keys of the cluster that the client may read. If there are too many to count, falls back to this node's own key count, without
+ * expiry statistics. That fallback needs a client that is in database 0 and may read all keys; any other client gets a `CommandError`.
  */
 async function countLiving(session: Session): Promise<LivingKeys> {
   const held = session.node.storage().keys;
@@ -260,7 +262,8 @@ async function countLiving(session: Session): Promise<LivingKeys> {
     );
   }
   const living = new LivingKeys();
-  // Clients request this count as they connect, and a large key group takes seconds to list.
+  // Use the stored size of large key groups where possible: clients request this count as they connect, and listing a large group takes
+  // seconds.
   const seesWholeGroups = session.mayReadAll && session.server.database.index === 0;
   const countsGroupsAbove = seesWholeGroups ? clientLimits.keysPageMax : Infinity;
   for await (const entries of pagesOf(session, { countsGroupsAbove })) {

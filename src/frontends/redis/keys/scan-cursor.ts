@@ -4,9 +4,10 @@
  * Many clients keep a cursor in a double or a signed 64-bit integer, so it stays below 2^53: it is the sum of `2^53 - 2^40` and the upper
  * 40 bits of the next key's token.
  *
- * Within a key group, the cursor has no space for the last key. The node that issued the cursor remembers that key under a number, and the
- * cursor is the sum of `2^53 - 2^40 × (1 + number)` and the group's position. Any other node lists the whole group again: keys may be
- * repeated, but none is skipped, and the scan terminates.
+ * All keys of a key group (keys stored as one record) have the same token. A page may end inside a group, but the cursor has no space for
+ * the last key returned. The node that issued the cursor remembers that key under a number, and the cursor is the sum of `2^53 - 2^40 × (1
+ * + number)` and the group's position. Any other node lists the whole group again: keys may be repeated, but none is skipped, and the scan
+ * terminates.
  *
  * Any other number is a full token, the cursor format of the first release, and a scan continues from it. One token in 65,536 collides with
  * the range of the newer formats.

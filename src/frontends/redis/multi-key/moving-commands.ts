@@ -1,7 +1,8 @@
 /**
  * Commands that move, copy or set values across keys: `RENAME`, `COPY`, `MOVE`, `MSETNX`, `SMOVE`.
  *
- * All keys change atomically. Within a key group, a large collection keeps its pages.
+ * All keys change atomically. If source and destination are in one key group (keys stored as one record), a large collection keeps its
+ * B+tree pages instead of being rewritten.
  */
 
 import { MemberSet } from '../../values/collections/member-set.ts';

@@ -1,6 +1,7 @@
 /**
  * `SORT`: sorts the elements of a list, a set or a sorted set, optionally by the values of other keys. It reads all of these keys and
- * stores its result atomically. The keys need a common key group only at a compatibility level without transactions across groups.
+ * stores its result atomically. If the cluster's compatibility level does not support transactions across key groups yet, the keys must all
+ * be in one key group (for example, share a {hash tag}).
  */
 
 import { List } from '../../values/collections/list.ts';
@@ -61,7 +62,7 @@ export const sortCommands: readonly Command[] = [
 
 function sort(cell: KeyCell, words: Words): Reply {
   const asked = requestOf(words);
-  // A set has no order of its own, and a script or `STORE` has to find the same order each time.
+  // A set has no order of its own, so sort it anyway: a script or `STORE` must get the same order on every run.
   const isUnordered = !isSorting(asked.by) && cell.value?.kind === 'set';
   const request = isUnordered ? { ...asked, by: undefined, isAlphabetic: true } : asked;
   const { by, offset, count, get, store } = request;

@@ -1,4 +1,4 @@
-/** Intersections, unions and differences of sorted sets, and the commands that store them or a range. */
+/** Intersections, unions and differences of sorted sets, their `…STORE` variants, and `ZRANGESTORE`. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { arrayOf, elementReply, pairsOf } from '../collections/elements.ts';
@@ -136,7 +136,7 @@ function unionOf(sets: readonly Scores[], aggregate: Aggregate): Scores {
   return all;
 }
 
-/** The weighted scores of a sorted set; members of a plain set have 1 each. */
+/** The weighted scores of a sorted set; each member of a plain set has the score 1. */
 function scoresIn(cell: KeyCell, weight: number): Scores {
   const { value } = cell;
   if (value === undefined) return new Map();
@@ -150,8 +150,7 @@ function numberOr0(value: number): number {
 }
 
 /**
- * The keys whose count is the word at `at`. Throws `CommandError`; Redis' messages differ from those for
- * sets.
+ * Parses `numkeys` at position `at`, and the keys after it. Throws `CommandError`, with other messages than the set commands, as in Redis.
  */
 function inputKeysOf(words: Words, at: number): CountedKeys {
   const count = integerOf(words[at]);

@@ -94,7 +94,7 @@ function compare(cell: KeyCell, words: Words): Reply {
   return mapReply({ matches: arrayReply(shown), len: integerReply(bytes.length) });
 }
 
-/** The matches come from the end of the strings, as Redis shows them. */
+/** The longest common subsequence. As in Redis, the matches are listed from the end of the strings to their start. */
 function commonIn(
   left: Uint8Array,
   right: Uint8Array,

@@ -175,7 +175,7 @@ export class ReplyEncoder {
     this.#bytes(lineEnd);
   }
 
-  /** A bulk string whose characters are bytes, without a copy of it. */
+  /** Writes a latin1 string as a bulk string. A short string needs no intermediate buffer. */
   #latin1(text: string): void {
     if (text.length > copiedBytesMax) return this.#bulk(Buffer.from(text, 'latin1'));
     this.#reserve(headBytesMax + text.length + 2);

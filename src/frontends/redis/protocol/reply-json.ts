@@ -9,10 +9,7 @@ import { ReplyEncoder } from './reply-encoder.ts';
 
 const lineFeed = 0x0a;
 
-/**
- * A reply may have come from another region, where it was encoded. So all replies are read from their encoded
- * form.
- */
+/** Converts a reply by encoding and then parsing it, because a reply from another region arrives already encoded. */
 export function jsonOfReply(reply: Reply): unknown {
   const encoder = new ReplyEncoder();
   encoder.encode(reply, 2);

@@ -46,7 +46,7 @@ export class RequestParser {
   #refusal: string | undefined;
   /** Size of the last request that `next` returned, with the overhead of its arguments. */
   lastRequestBytes = 0;
-  /** The error for that request's client, if it must be refused; its last arguments are then missing. */
+  /** Set if that request must be refused: the error for the client. The request's last arguments are then missing. */
   lastRefusal: string | undefined = undefined;
 
   constructor(limits: RequestLimits) {
@@ -77,8 +77,8 @@ export class RequestParser {
   }
 
   /**
-   * Takes out the next request if it is a plain read or write; the result is valid until the next call.
-   * Otherwise returns undefined, and `next` reads the request.
+   * Takes out the next request if it is `GET key` or `SET key value`; the result is valid until the next call. Otherwise returns undefined,
+   * and `next` reads the request.
    */
   nextPlain(): PlainCommandReader | undefined {
     if (this.#missing > 0 || this.#offset >= this.#chunk.length) return undefined;
@@ -168,10 +168,7 @@ export class RequestParser {
     return true;
   }
 
-  /**
-   * Skips the received part of a refused request's argument and its line end.
-   * Returns whether that was all of it.
-   */
+  /** Skips the received part of a refused request's argument and its line end. Returns whether the whole argument has been skipped. */
   #passOver(): boolean {
     const missing = this.#length + 2 - this.#piecesBytes;
     const passed = Math.min(missing, this.#chunk.length - this.#offset);

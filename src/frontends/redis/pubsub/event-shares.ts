@@ -1,10 +1,10 @@
 /**
  * Delivers each keyspace notification once to a cluster-mode client.
  *
- * In Redis Cluster a node notifies only of its own keys, so such a client subscribes at every node. Here each node notifies of all keys. So
- * if one client subscribes to the same channel or pattern at several nodes, these nodes divide the keys by slot. Such subscriptions are
- * recognized by the client's name, and because they start at about the same time. A client gets all notifications if it subscribes at a
- * single node, or has not asked for the topology.
+ * In Redis Cluster a node sends notifications only for its own keys, so such a client subscribes at every node. Here each node delivers
+ * notifications for all keys, which would cause duplicates. So if one client subscribes to the same channel or pattern at several nodes,
+ * these nodes divide the keys by slot. Such subscriptions are recognized by the client's name, and because they start at about the same
+ * time. A client gets all notifications if it subscribes at a single node, or has not asked for the topology.
  */
 
 import { literalStartOf } from '../../../core/glob.ts';
@@ -18,7 +18,10 @@ interface Listening {
   readonly client: string;
   readonly name: string;
   readonly atMs: number;
-  /** The other nodes at which the client has the same subscription, with their incarnations; undefined once it has unsubscribed there. */
+  /**
+   * The other nodes at which the client has the same subscription, each with its incarnation number (which changes on restart), or with
+   * undefined once the client has unsubscribed there.
+   */
   readonly beside: Map<string, number | undefined>;
 }
 
@@ -77,7 +80,10 @@ export class EventShares {
     if (this.#alike(ended).length === 0) this.#tell({ client: ended.client, name: ended.name, isOver: true });
   }
 
-  /** Whether a pub/sub message is delivered to this connection. Only keyspace notifications outside its share are dropped. */
+  /**
+   * Whether a pub/sub message is delivered to this connection. Only keyspace notifications for keys outside this node's share of the slots
+   * are dropped.
+   */
   isFor(session: Connection, message: ChannelMessage, pattern: Uint8Array | undefined): boolean {
     const listening = this.#listening
       .get(session)

@@ -2,9 +2,9 @@
  * Detects when keys expire, even if no client reads them: for the keyspace event `expired`, and for client-side caching.
  *
  * While a client is interested in all keys, the node tracks each key's expiry: from an initial scan, and then from the change notifications
- * of all nodes. Each node invalidates the caches of its own clients. The event comes from one node: the key's first replica raises it and
- * informs all other nodes, and the next replica takes over if it hears nothing. So the event is raised once, even if a node stalls or
- * crashes, except during a network partition.
+ * of all nodes. Each node invalidates the caches of its own clients. The event comes from one node: the key's first live replica raises it
+ * and informs all other nodes. If that announcement does not arrive in time, the next replica takes over. So the event is raised once, even
+ * if a node stalls or crashes, except during a network partition.
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -111,7 +111,7 @@ export class ExpiredKeys implements KeyNewsListener {
     });
   }
 
-  /** Checks by a quorum read whether a key has expired, since a write through another node may have prevented that. */
+  /** Checks by a quorum read whether a key has expired, since a write through another node may have replaced the key or its expiry. */
   async #look(name: string, atMs: number): Promise<void> {
     const key = Buffer.from(name, 'latin1');
     const read = await this.#server.node.get({ key });

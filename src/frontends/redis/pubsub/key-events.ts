@@ -34,8 +34,8 @@ const settingKey = Buffer.concat([keptPrefix, Buffer.from('notify-keyspace-event
 /** The delay before the setting is read again after a missed quorum. */
 const retryMs = 1_000;
 /**
- * The delay between a watch firing and the next read. If the key is in a key group, a watch may fire immediately, and also for changes of
- * other keys.
+ * The delay between a notification from the watch on the setting's key and the next read of that key. If the key is stored in one record
+ * with other keys (a key group), the watch may fire immediately, and also for changes of those other keys.
  */
 const newsMs = 100;
 
@@ -61,7 +61,7 @@ export class KeyEvents {
   /** Loads the stored setting, now and whenever a client changes it at any node. */
   async follow(): Promise<void> {
     const { node, after } = this.#server;
-    // A failed read would be counted as a failed client request.
+    // Don't read without a quorum: the failure would be counted as a failed client request.
     const read = node.readiness().read ? await node.get({ key: settingKey }) : undefined;
     this.#endWatch();
     if (read === undefined || read.kind === 'unavailable') {

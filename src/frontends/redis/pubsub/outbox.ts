@@ -16,7 +16,7 @@ interface Publisher {
   readonly server?: WatchedServer & { readonly monitors: Monitors };
 }
 
-/** A script may send any number of commands. */
+/** The maximum number of commands buffered for `MONITOR`, since a script may run any number of commands. */
 const callsMax = 1_000;
 
 export class Outbox {

@@ -176,7 +176,7 @@ function counting(of: 'channels' | 'shards'): CommandHandler {
   };
 }
 
-/** The processes of the node to which the client has connected. */
+/** The ids of all workers of the node to which the client has connected. */
 function ownNodes({ server, node }: Session): readonly string[] {
   return server.members.find(({ ids }) => ids.includes(node.id))?.ids ?? [node.id];
 }

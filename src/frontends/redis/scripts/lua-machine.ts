@@ -67,11 +67,14 @@ export type HostFunction = (stack: LuaStack) => number;
 const asks = '_emscripten_get_now_is_monotonic';
 const pageBytes = 64 * 1024;
 const emptyPage = Buffer.alloc(pageBytes);
-/** A copy of this size takes as long as many loop iterations, so it triggers a time check. */
+/** A memory copy of this size takes as long as many loop iterations, so it triggers a time check. */
 const longCopyBytes = pageBytes;
 /** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
 const countMask = 8;
-/** The offset in a Lua thread of its number of nested C calls, followed by that number at the time it was resumed (lstate.h of Lua 5.1). */
+/**
+ * The byte offset of `nCcalls`, the number of nested C calls, in a `lua_State`. `baseCcalls`, that number when the thread was resumed,
+ * follows it (lstate.h of Lua 5.1).
+ */
 const waitingCallsAt = 52;
 /** If a thread can't pause now, the hook tries again after this many instructions. */
 const instructionsUntilNextTry = 1_000;
@@ -87,8 +90,7 @@ export class LuaMachine {
   readonly #functions: readonly HostFunction[];
   readonly main: LuaStack;
   /**
-   * The thread in which scripts run, since only a thread can pause. Its function is called at the first
-   * `resume`.
+   * The Lua thread (coroutine) in which scripts run, since only a coroutine can yield. The first `resume` calls the function on its stack.
    */
   readonly thread: LuaStack;
   readonly #threadState: number;
@@ -165,7 +167,7 @@ export class LuaMachine {
 
   /** Takes a snapshot after `prepare`, from which later runs can start. Undefined if `prepare` made the memory grow. */
   keep(prepare: () => void): KeptMemory | undefined {
-    // Leftovers of earlier runs would be copied too.
+    // Zero the heap first, so that leftovers of earlier runs are not copied into the snapshot.
     this.#memory.bytes.fill(0, this.#stackStart);
     this.start();
     prepare();
@@ -249,7 +251,7 @@ export class LuaMachine {
 
   #imports(module: LuaModule): Imports {
     const imports: Imports = {};
-    // Files, clocks and the environment. Lua's libraries for them are left out, and -1 means "not permitted".
+    // Stub all imports for files, clocks and the environment with -1 ("not permitted"). The Lua libraries that use them are not loaded.
     for (const { module: from, name } of WebAssembly.Module.imports(module)) {
       (imports[from] ??= {})[name] = () => -1;
     }

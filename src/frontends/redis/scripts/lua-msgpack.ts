@@ -104,7 +104,7 @@ function packTable(stack: LuaStack, parts: Uint8Array[], depth: number): void {
   }
 }
 
-/** The codes are for lengths of one, two and four bytes. */
+/** Encodes a type and a length. `codes` are the type bytes for length fields of one, two and four bytes. */
 function packedLength(
   length: number,
   kind: {

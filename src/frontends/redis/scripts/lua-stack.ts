@@ -51,7 +51,7 @@ interface LuaModuleWithMemory extends LuaApi {
   readonly free: (start: number) => void;
 }
 
-/** Most keys and arguments are shorter. */
+/** The size of the scratch buffer, which fits most keys and arguments. */
 const scratchBytes = 4 * 1024;
 
 /** The WebAssembly memory of a Lua state, with methods to copy bytes in and out. */
@@ -327,7 +327,7 @@ export class LuaStack {
     return this.#api.lua_error(this.#state);
   }
 
-  /** Raises an error with the line that called the host. */
+  /** Raises an error, prefixed with the position of the Lua line that called the host function. */
   raiseText(message: string): never {
     this.#api.luaL_where(this.#state, 1);
     this.push(message);

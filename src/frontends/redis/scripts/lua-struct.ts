@@ -55,7 +55,7 @@ export const structFunctions: Readonly<Record<string, HostFunction>> = {
       length += part.length;
     };
     const format = textArgument(stack, 1, 'pack');
-    // A nil ends the arguments, so that the error for a missing one names nil.
+    // Push a nil after the arguments, so that a missing argument is reported as nil.
     stack.push(undefined);
     for (const field of fieldsIn(format, 'pack')) {
       const { option, size } = field;

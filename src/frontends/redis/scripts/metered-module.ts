@@ -141,8 +141,9 @@ function loopsIn(code: Uint8Array): readonly number[] {
 }
 
 /**
- * Matches a run of instructions that start no loop and have operands of a known length. A module has several hundred thousand, which are
- * skipped while a node starts. This regular expression is ten times as fast as a loop, which the JIT would not have compiled yet.
+ * Matches a run of instructions that start no loop and have operands of a known length. The module has several hundred thousand such
+ * instructions, and is scanned while the node starts. This regular expression is ten times as fast as a loop, which the JIT would not have
+ * compiled yet.
  */
 const plainInstructions = ((): RegExp => {
   // LEB128: seven bits per byte; the last byte has its high bit clear.

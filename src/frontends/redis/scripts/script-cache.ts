@@ -44,7 +44,7 @@ export class ScriptCache {
     return script;
   }
 
-  /** Counts as a use. */
+  /** Looks up a script, and marks it as most recently used. */
   find(sha: string): Script | undefined {
     const script = this.#scripts.get(sha);
     if (script === undefined) return undefined;

@@ -54,10 +54,11 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
     const traits =
       `scripting ${isReadOnly ? (`readonly ${since} needs:script` as const) : (`write ${since}` as const)} noscript skip_monitor no_mandatory_keys stale` as const;
     return defineCommand(syntax, traits, summary, {
-      // A script that only reads does not queue with scripts that write.
+      // A read-only script is not batched with scripts that write.
       followsInGroup: (words) => !isUnknown(words) && !isReading(words),
       isReading,
-      // The next request would overtake the call while its script is fetched.
+      // If the script is not cached, run the call alone: otherwise the next pipelined request would overtake it while the script is
+      // fetched.
       isAlone: isUnknown,
       prepare,
       script: runningScripts(runner, callOf),

@@ -1,6 +1,6 @@
 /**
- * A Lua VM with the libraries of Redis, which runs one script at a time. `redis.call` modifies the cells of the script's operation, as the
- * commands of a transaction do.
+ * A Lua VM with the libraries of Redis, which runs one script at a time. `redis.call` works on in-memory copies of the keys (cells, see
+ * `KeyCell`), as the commands of a transaction do. The store writes the changes afterwards.
  */
 
 import { createHash } from 'node:crypto';
@@ -228,7 +228,8 @@ function ending<Result>(use: () => Result): Result {
 /** Compiles a script, and pushes it as a function. */
 function loadScript(stack: LuaStack, { source, kind }: ScriptText): void {
   const what = kind === undefined ? 'script (new function)' : kind;
-  if (source[0] === bytecodeMark) throw new CommandError(`ERR Error compiling ${what}: it is no text`);
+  if (source[0] === bytecodeMark)
+    throw new CommandError(`ERR Error compiling ${what}: bytecode is not allowed`);
   const hasHeader = source.toString('latin1', 0, 2) === '#!';
   // The header becomes a comment, so that the other lines keep their numbers.
   const text = hasHeader ? Buffer.concat([Buffer.from('--'), source.subarray(2)]) : source;

@@ -1,5 +1,5 @@
 /**
- * Runs scripts on the cells of an operation, with a pool of Lua VMs.
+ * Runs scripts in a pool of Lua VMs. A script works on in-memory copies of its keys (`KeyCell`).
  *
  * A script that fails keeps its changes so far, as in Redis. A script that is stopped at its time or memory limit changes nothing. While a
  * long script is paused, other scripts run in other VMs.
@@ -58,7 +58,8 @@ export class ScriptRunner {
   }
 
   /**
-   * Runs a script. The result is deterministic, given the same values and random numbers. Throws `StoppedOperation` if the script was aborted.
+   * Runs a script. The result is deterministic, given the same values and random numbers. Throws `StoppedOperation` if the script was
+   * aborted.
    */
   *run(call: ScriptCall, cell: KeyCell): Parts<Reply> {
     const machine = this.#take();

@@ -134,7 +134,7 @@ test('scripts must be source text, since bytecode could escape the sandbox', asy
   for (const command of ['EVAL', 'EVAL_RO']) {
     assert.match(
       await harness.ask(command, '\x1bLuaQ', '0'),
-      /^-ERR Error compiling script .*: it is no text\r\n$/,
+      /^-ERR Error compiling script .*: bytecode is not allowed\r\n$/,
     );
   }
 });

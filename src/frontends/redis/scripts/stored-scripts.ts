@@ -2,8 +2,8 @@
  * Stores the scripts of `SCRIPT LOAD` for all nodes, including nodes that restart, join, or get the client's requests later.
  *
  * Programs such as Bee-Queue load their scripts once, and from then on send only the SHA-1. So the scripts are fields of one hash, which is
- * replicated like any other key. Loading ever more scripts must not fill the disk: at the limit, a new script replaces a random stored
- * script.
+ * replicated like any other key. The number of scripts is limited, so that they cannot fill the disk: at the limit, a new script replaces a
+ * random stored script.
  */
 
 import { clientLimits } from '../../client-limits.ts';

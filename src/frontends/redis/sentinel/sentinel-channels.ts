@@ -1,6 +1,7 @@
 /**
- * The subscriptions of Sentinel clients. They need no login and no right to channels, since many clients send no password to a
- * sentinel. A subscriber without that right gets only the events of the node, never a message of another client.
+ * The channels to which Sentinel clients subscribe. These subscriptions need no authentication and no channel permission, since many
+ * clients send no password to a sentinel. A subscriber without channel permission gets only the node's own Sentinel events, never a message
+ * that another client has published.
  */
 
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
@@ -17,7 +18,7 @@ export function isSentinelChannel(kind: SubscriptionKind, name: Uint8Array): boo
   return kind !== 'shards' && names.some((each) => each.equals(name));
 }
 
-/** Whether a call only begins, checks or ends such subscriptions. */
+/** Whether a call only subscribes to Sentinel channels, or is a `PING` or an unsubscribe command from a subscriber. */
 export function isSentinelSubscription(
   call: { readonly name: string; readonly words: readonly Buffer[] },
   subscriptions: { readonly total: number },

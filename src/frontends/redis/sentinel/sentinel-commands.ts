@@ -1,6 +1,7 @@
 /**
- * `SENTINEL`: the queries by which clients find a master. To them the named node is a master without replicas, and every node is a
- * sentinel. Fields are strings in the order of Redis, since Predis reads them by position.
+ * `SENTINEL`: the queries by which clients find a master. The cluster picks one healthy node (the "named node") and presents it as a master
+ * without replicas. Every node acts as a sentinel. Reply fields are strings, in the same order as in Redis, since Predis reads them by
+ * position.
  */
 
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
@@ -15,7 +16,7 @@ export const sentinelCommands: readonly Command[] = [
   defineSubcommands(
     'sentinel MASTERS | MASTER name | GET-MASTER-ADDR-BY-NAME name | SENTINELS name | REPLICAS name | SLAVES name',
     'server loading stale 2.8.4 noscript needs:user needs:none=masters,master,get-master-addr-by-name,sentinels,replicas,slaves',
-    'The healthy node that all nodes name, for Sentinel clients. Any node takes writes.',
+    'Tells Sentinel clients which healthy node to use as the master. Any node accepts writes.',
     { masters, master, 'get-master-addr-by-name': masterAddress, sentinels, replicas, slaves: replicas },
   ),
 ];
@@ -29,7 +30,7 @@ function masters(session: Session): Reply {
 
 function master(session: Session, words: Words): Reply {
   const named = ask(session, words);
-  // After an error clients ask the next sentinel. After an entry with `s_down` node-redis would ask this one again.
+  // Reply with an error, so that clients ask the next sentinel. Given an entry with `s_down`, node-redis would ask this sentinel again.
   if (named === undefined)
     throw new CommandError('MASTERDOWN this node knows no node with a quorum; ask another');
   return masterEntry(session, named, { kind: 'bulk', value: words[2] ?? Buffer.alloc(0) });

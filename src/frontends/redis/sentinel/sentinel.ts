@@ -1,8 +1,9 @@
 /**
- * This node as a Redis Sentinel: tells clients the named node (`replica/naming`), and moves them when that changes.
+ * Makes this node act as a Redis Sentinel. The cluster picks one healthy node to present as the master (the "named node", see
+ * `replica/naming`). This class tells clients which node that is, and announces a failover when it changes.
  *
- * Events go to this node's own subscribers, each with the addresses by which it reaches the nodes. Many clients subscribe to nothing,
- * and ask again only after a disconnect. So a node that can't serve closes its connections, as Sentinel does with a former master.
+ * Events go to this node's own subscribers, and contain the node addresses as each subscriber can reach them. Many clients subscribe to
+ * nothing, and ask again only after a disconnect. So a node that can't serve closes its connections, as Sentinel does with a former master.
  */
 
 import { matchesGlob } from '../../../core/glob.ts';
@@ -25,7 +26,7 @@ interface Server {
   readonly sessions: ReadonlySet<Client>;
 }
 
-/** Clients may ask before a login, so the names that are kept for events are few and short. */
+/** Clients may send master names before they authenticate, so the number and length of the names kept for events are limited. */
 const askedNamesMax = 32;
 /** A name with a space could forge the addresses in an event. */
 const safeName = /^[!-~]{1,128}$/;
@@ -35,7 +36,7 @@ export class Sentinel {
   /** The master names that clients have asked for, the latest last. */
   readonly #askedNames = new Set<string>();
   readonly #askers = new WeakSet<Client>();
-  /** The node that was named last, and whether it still is. */
+  /** The node that was last presented as the master, and whether it still is. */
   #last: { readonly member: ClusterMember; readonly isNamed: boolean } | undefined;
 
   constructor(server: Server) {
@@ -51,7 +52,7 @@ export class Sentinel {
     return [...new Set(['mymaster', this.#server.node.naming.clusterName])];
   }
 
-  /** The named node, for any master name; undefined if there is none. */
+  /** The node that is presented as the master, whichever master name the client asks for; undefined if there is none. */
   ask(client: Client, name?: string): ClusterMember | undefined {
     this.#askers.add(client);
     if (name !== undefined && safeName.test(name)) {
@@ -78,7 +79,7 @@ export class Sentinel {
       const from = addressOf(last.member, client);
       const to = next && addressOf(next, client);
       for (const name of names) {
-        // node-redis listens to these, and not to `+switch-master`.
+        // node-redis listens to `+sdown` and `-sdown`, not to `+switch-master`.
         if (last.isNamed) send(client, '+sdown', `master ${name} ${from}`);
         else send(client, '-sdown', `master ${name} ${to}`);
         if (to !== undefined && to !== from) send(client, '+switch-master', `${name} ${from} ${to}`);
@@ -86,7 +87,7 @@ export class Sentinel {
     }
   }
 
-  /** Connections to the sentinel stay open. */
+  /** Closes all client connections, except those that use this node as a sentinel. */
   #disconnectClients(): void {
     for (const client of this.#server.sessions) {
       const listens = (['channels', 'patterns'] as const).some((kind) =>

@@ -13,7 +13,7 @@ import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
 import type { KeyCell } from '../key-cell.ts';
 import type { ReadRoom } from './reading-words.ts';
 
-/** A consumer group, with its stream and the stream's cell. */
+/** A consumer group, with its stream and the working copy (`KeyCell`) of the stream's key. */
 export interface GroupOnKey {
   readonly cell: KeyCell;
   readonly stream: Stream;
@@ -83,7 +83,7 @@ export function takeBack(
   cell.put(stream);
 }
 
-/** Delivers a consumer's unacknowledged entries after an id again. */
+/** Redelivers a consumer's pending entries with ids greater than `after`. */
 export function deliverAgain(
   on: GroupOnKey,
   name: BinaryText,

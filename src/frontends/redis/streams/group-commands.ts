@@ -163,7 +163,7 @@ function tellOfStream(stream: Stream, words: Words): Reply {
   const pages = stream.trees.reduce((sum, tree) => sum + 1 + tree.pages, 0);
   const about = {
     length: integerReply(stream.size),
-    // Tools display these fields. This store has no radix tree, so it reports the number of its pages.
+    // Tools display these fields. This store has no radix tree, so it reports the number of the stream's B+tree pages.
     'radix-tree-keys': integerReply(pages),
     'radix-tree-nodes': integerReply(pages),
     'last-generated-id': idReply(lastId),

@@ -42,7 +42,8 @@ export const streamKeys: CommandKeys = {
 };
 
 /**
- * The position of the keyword `STREAMS`; the last position if it is missing. Option values are skipped, since a group may have that name.
+ * The position of the keyword `STREAMS`; the last position if it is missing. Option values are skipped, since a consumer group may itself
+ * be named "streams".
  */
 function streamsAt(words: Words): number {
   for (let index = 1; index < words.length; index++) {

@@ -22,10 +22,7 @@ export interface Trim {
   readonly references: ReferencePolicy;
 }
 
-/**
- * The unit that `~` removes at once: this many entries, or the entries on this many pages of a kilobyte,
- * whichever is less.
- */
+/** The batch that `~` removes at once: this many entries, or the entries on this many 1 KiB B+tree pages, whichever is fewer. */
 const together = { entries: 100, pages: 8 } as const;
 const limitByDefault = 10_000;
 
@@ -92,7 +89,7 @@ export function trimStream(stream: Stream, { keeps, isExact, limit, references }
     return trimAcknowledged(stream, { count: allowed, among: 'from' in keeps ? excess : size });
   const onPages = Math.floor((together.pages * size) / (stream.pages + 1));
   const unit = isExact || allowed === size ? 1 : Math.max(1, Math.min(onPages, together.entries));
-  // Units of 100 are counted from the first entry that the stream ever had.
+  // Batches of 100 are aligned to the first entry that the stream ever had.
   const gone = unit === together.entries ? stream.marks.entriesAdded - size : 0;
   const count = Math.max(0, allowed - ((gone + allowed) % unit));
   if (count === 0) return 0;

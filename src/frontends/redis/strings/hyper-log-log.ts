@@ -17,7 +17,7 @@ const sparseBytesMax = 3_000;
 const staleCount = 0x80;
 const factor = 0xc6a4a7935bd1e995n;
 
-/** The longest run of each register. */
+/** For each register, the longest run of zeros seen, plus one; 0 if it has seen no element. */
 export type Registers = Uint8Array;
 
 /** Throws `CommandError` if the bytes are not a HyperLogLog. */
@@ -126,7 +126,7 @@ function sparseRegisters(bytes: Uint8Array): Registers {
   return registers;
 }
 
-/** The sparse form; undefined if a run is too long for it, or it would take too many bytes. */
+/** The sparse encoding; undefined if a register's value exceeds 32, or the encoding would take too many bytes. */
 function sparseBody(registers: Registers): Uint8Array | undefined {
   const body: number[] = [];
   for (let index = 0; index < registerCount;) {

@@ -1,7 +1,8 @@
 /**
  * `SET` and its options, and `MSETEX`, which has most of these options.
  *
- * `SET` is a plain write unless it depends on the old value. With a condition, `GET` or `KEEPTTL` it is an atomic update under consensus.
+ * `SET` is a plain quorum write unless it depends on the old value. With a condition, `GET` or `KEEPTTL` it is an atomic update under
+ * consensus.
  */
 
 import { hasPassed } from '../../../core/time-bounds.ts';
@@ -59,7 +60,7 @@ function setMany(cell: KeyCell, words: Words): Reply {
   if (wantsOld || condition?.name.startsWith('if') === true) throw syntaxError();
   const expiresAtMs =
     expiry && expiryOf(expiry.option, expiry.amount, { time: cell.time, command: 'msetex' });
-  // Throws if the clocks leave it uncertain whether the expiry has passed, before any key has changed.
+  // Check the expiry before any key changes: this throws if clock uncertainty makes it impossible to tell whether the time has passed.
   if (expiresAtMs !== undefined) hasPassed(expiresAtMs, cell.time);
   const cells = keysOf(setManyCommand, words).map((key) => cell.beside(key));
   if (condition !== undefined && !cells.every((each) => isMet(condition, each))) return integerReply(0);

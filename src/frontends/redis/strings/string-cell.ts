@@ -1,4 +1,4 @@
-/** Reads and writes the string value of a cell. */
+/** Reads and writes the string value in a cell (`KeyCell`), the in-memory working copy of a key. */
 
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, nullReply, type Reply } from '../reply.ts';

@@ -3,7 +3,7 @@
  *
  * The node remembers which client has read which key, and is notified of every write on any node. A key is registered before it is read, so
  * that no write is missed in between. If notifications from another node may have been lost, clients are told to flush their whole cache.
- * As in Redis, a key is invalidated once, until the client reads it again.
+ * As in Redis, a client gets one invalidation for a key, and no more until it reads the key again.
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -34,8 +34,8 @@ export interface TrackedClient {
 
 export interface TrackingSettings {
   /**
-   * Which keys are tracked: all that are read; the read keys only after `CLIENT CACHING YES`; the read keys
-   * except after `CLIENT CACHING NO`; or all keys with certain prefixes.
+   * Which keys are tracked. `read`: all keys that the client reads. `optin`: only keys read right after `CLIENT CACHING YES`. `optout`: all
+   * keys read, except right after `CLIENT CACHING NO`. `bcast`: all keys with the given prefixes.
    */
   readonly mode: 'read' | 'optin' | 'optout' | 'bcast';
   readonly prefixes: readonly Buffer[];
@@ -72,17 +72,17 @@ export interface TrackedCall {
   readonly keys: readonly Buffer[];
 }
 
-/** An invalidation for a connection at another node than its tracking client. */
+/** An invalidation that is redirected (`REDIRECT`) to a connection on another node. */
 interface Redirected {
   readonly to: number;
-  /** With a character for each byte; null for all keys. */
+  /** The key names as latin1 strings; null means all keys. */
   readonly names: readonly string[] | null;
 }
 
 const channel = Buffer.from('redirected-keys');
 /** Beyond this many keys the oldest is invalidated, as with Redis' `tracking-table-max-keys`. */
 const keysMax = 200_000;
-/** A hash whose next field expires later is invalidated after this time, so that timers don't pile up. */
+/** The maximum delay of a field expiry timer, so that timers don't pile up. A hash whose next field expires later is invalidated early. */
 const fieldTimerMsMax = 600_000;
 
 export class ClientTracking implements KeyNewsListener {
