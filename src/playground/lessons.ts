@@ -1,6 +1,6 @@
 /**
- * The golden stories as lessons, in the order in which they build on each other. Maps the file name of each story to its title. The first
- * line of a story is its summary.
+ * The playground's lessons, in teaching order. Each is a story (a scripted failure scenario in src/sim/stories); this maps its file name to
+ * its title. The first line of a story is its summary.
  */
 export const lessons: ReadonlyMap<string, string> = new Map([
   ['write-and-read', 'Quorums'],

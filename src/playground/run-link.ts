@@ -4,8 +4,8 @@
  *   #seed=7&story=partition
  *   #seed=7&steps=cluster+3+n=3+r=2+w=2;put+n1+cart/1+apples&hash=0123456789abcdef
  *
- * Browsers never send a fragment to a server. The hash at the end shows that the link is complete, and after the run, that the
- * run was the same.
+ * Browsers never send a fragment to a server. The trace hash comes last, so its presence shows that the link was not truncated.
+ * After the replay, an equal hash shows that the original run was reproduced exactly.
  */
 
 import { StoreError } from '../core/errors.ts';
@@ -13,10 +13,10 @@ import { seedMax } from '../sim/kernel/sim-random.ts';
 
 export interface SharedRun {
   readonly seed: number;
-  /** The name of a story of this release. */
+  /** The name of a built-in lesson (a `.story` file). */
   readonly story?: string;
   readonly steps?: readonly string[];
-  /** The trace hash after the steps; undefined for a story. */
+  /** The trace hash after the steps; undefined for a built-in lesson. */
   readonly traceHash?: string;
 }
 

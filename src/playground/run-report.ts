@@ -1,6 +1,6 @@
 /** The report that the simulator's worker sends to the page after each step. It is plain data, so that `postMessage` can copy it. */
 
-/** The purpose of a message between two nodes, as far as readers distinguish it. */
+/** The purpose of a message between two nodes, in the detail that the page shows. */
 export type Purpose =
   /** A write sent to a replica. */
   | 'write'
@@ -12,7 +12,7 @@ export type Purpose =
   | 'repair'
   /** A read asks for a key. */
   | 'read'
-  /** A record that a node lacked and has found by comparison (anti-entropy). */
+  /** A record that a node fetches because anti-entropy found it missing there. */
   | 'fetch'
   /** A Paxos prepare, or a fast-path accept: asks a replica to vote for an atomic update. */
   | 'claim'
@@ -29,7 +29,7 @@ export interface Flight {
   readonly isLost: boolean;
 }
 
-/** Messages that are in flight together, in the order of cause and effect. */
+/** One frame of the animation: messages that are in flight together. Scenes are listed in causal order. */
 export interface Scene {
   /** Virtual time since the start of the run. */
   readonly micros: number;
@@ -71,9 +71,9 @@ export interface RingView {
 }
 
 export interface RunReport {
-  /** The lines that answer the step. */
+  /** The output lines of the step. */
   readonly answer: readonly string[];
-  /** The reason if the step was impossible. */
+  /** The error message, if the step could not be executed. */
   readonly problem: string | undefined;
   readonly scenes: readonly Scene[];
   readonly nodes: readonly NodeView[];

@@ -1,8 +1,9 @@
 /**
- * Turns a trace into scenes. It chooses the messages that a reader should see, groups them, and makes a sentence for each.
+ * Turns a simulator trace into scenes, the frames of the playground's animation. Selects the messages worth showing, groups them, and
+ * writes a caption for each group.
  *
  * The messages of a scene don't depend on each other: a message that a node sends after receiving another message belongs to a later scene.
- * Heartbeats, tombstone floors and anti-entropy without differences are left out.
+ * Heartbeats, gossip of tombstone GC watermarks, and anti-entropy rounds that find no difference are left out.
  */
 
 import type { Flight, Purpose, Scene } from './run-report.ts';
@@ -66,7 +67,7 @@ export function scenesOf(lines: readonly TraceLine[]): Scene[] {
 /** Groups trace lines into shots (scenes under construction), and tracks the messages that each node has received. */
 class Shots {
   readonly #shots: Shot[] = [];
-  /** The last shot from which each node has received a message. */
+  /** For each node, the index of the latest shot that contains a message it has received. */
   readonly #heard = new Map<string, number>();
   readonly #sentIn = new Map<string, number>();
   #first = 0;
@@ -86,7 +87,7 @@ class Shots {
   }
 
   scenes(): Scene[] {
-    // Shots without a sentence only confirm earlier shots.
+    // Shots without a caption contain only acknowledgements of earlier shots.
     return this.#shots.map((shot) => shot.scene()).filter(({ sentence }) => sentence !== '');
   }
 }
@@ -124,7 +125,7 @@ class Shot {
   }
 }
 
-/** Undefined for a hidden message. */
+/** The purpose of a message; undefined if it is not shown. For a reply, `answered` is the purpose of its request. */
 function purposeOf(
   { request, reply, refused, path, hintFor }: TraceLine,
   answered: Purpose | undefined,
@@ -146,7 +147,7 @@ const lost = {
   sentence: (from: string, to: string): string => `Messages from ${from} to ${to} are lost.`,
 };
 
-/** Undefined if the receiver's action explains the message. */
+/** The caption for a message; undefined for a write acknowledgement, since the replica's disk write already has a caption. */
 function clauseOfMessage(
   purpose: Purpose,
   { from, to, hintFor, reply }: TraceLine,

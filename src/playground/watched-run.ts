@@ -1,5 +1,6 @@
 /**
- * A simulator run for the playground: plays the steps of a story one by one, and reports the cluster's state after each step.
+ * A simulator run for the playground: plays the steps of a story (a scripted failure scenario) one by one, and reports the cluster's state
+ * after each step.
  *
  * Observing must not change the run, so this code never reads a simulated disk. It takes the versions from the nodes' in-memory indexes,
  * and the values from the trace.
@@ -17,7 +18,7 @@ import { wordsOf } from '../sim/stories/story-script.ts';
 import type { Copy, NodeView, RunReport } from './run-report.ts';
 import { scenesOf, type TraceLine } from './scenes.ts';
 
-/** The positions of the key among the words of a command. */
+/** For each command, the index of the word that is its key. */
 const keyPositions = new Map([
   ...['put', 'begin-put', 'delete', 'get', 'add', 'cas', 'lock'].map((name) => [name, 2] as const),
   ['both', 3],
@@ -34,7 +35,7 @@ export class WatchedRun {
   readonly #run: PacedRun;
   readonly #cluster: StoryCluster;
   #lines: TraceLine[] = [];
-  /** The used keys, the latest last. */
+  /** The keys that steps have used, most recent last. */
   readonly #keys = new Set<string>();
   /** The value of each version by key and time; undefined for a tombstone. */
   readonly #values = new Map<string, string | undefined>();

@@ -8,7 +8,7 @@
 import { armAlarm } from '../sim/kernel/alarm.ts';
 import { WatchedRun } from './watched-run.ts';
 
-/** The worker's interface in a browser. The types of this project are those of Node, which lacks it. */
+/** The global scope of a Web Worker. Declared here because the project compiles with Node's types, which lack it. */
 declare const self: {
   addEventListener(type: 'message', listener: (event: { readonly data: unknown }) => void): void;
   addEventListener(type: 'unhandledrejection', listener: (event: { readonly reason: unknown }) => void): void;

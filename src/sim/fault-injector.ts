@@ -1,7 +1,8 @@
 /**
  * Injects the faults of a plan while clients work, and undoes all of them at the end.
  *
- * Each enabled kind of fault has one loop, which undoes each fault after a while. `stop` undoes the remaining faults, and no fault follows.
+ * Each enabled kind of fault has a loop that injects it repeatedly and undoes it after a while. `stop` ends the loops and undoes the
+ * remaining faults. "Frail" nodes are those whose disks may lose even fsynced data.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -16,7 +17,7 @@ import type { World } from './kernel/simulation.ts';
 import type { FaultKind } from './plans/fault-kinds.ts';
 import type { SwarmPlan } from './plans/swarm-plan.ts';
 
-/** An armed crash happens within this number of disk operations and sends. */
+/** An armed crash (scheduled to strike in the middle of the node's work) happens within this number of disk operations and sends. */
 const armedOperationsMax = 40;
 /** How often the injector checks which nodes must be started again. */
 const restartPollMicros = 20_000;
@@ -102,15 +103,15 @@ export class FaultInjector {
     for (const [kind, act] of Object.entries(actions) as [FaultKind, (() => void) | undefined][]) {
       if (act !== undefined && faults[kind]) void this.#loop(kind, act);
     }
-    // Only fsyncs of the log lie. A node with a corrupt state file refuses to start, and then there is nothing to check.
+    // Only fsyncs of the log falsely report success. A node with a corrupt state file would refuse to start, leaving nothing to check.
     if (faults.lyingSyncs) for (const node of this.#frailNodes()) node.disk.lyingFolder = 'log/';
     void this.#restartLoop();
     void this.#upgradeLockedOut();
   }
 
   /**
-   * A new cluster raises its compatibility level without waiting for a founding member that is silent at first. If that member runs an
-   * earlier release, it is locked out, so the simulated operator upgrades it.
+   * A new cluster raises its compatibility level (the feature version that all members must support) without waiting for an initial member
+   * that has not responded yet. If that member runs an earlier release, it is locked out, so the simulated operator upgrades it.
    */
   async #upgradeLockedOut(): Promise<void> {
     const cluster = this.#cluster;
@@ -343,15 +344,15 @@ export class FaultInjector {
   }
 
   /**
-   * Makes the next reads of the log fail, or all reads for a while. A segment that cannot be read at startup is lost. For that reason long
-   * failures happen only on a frail disk, or while the node serves.
+   * Makes the next reads of the log fail, or all reads for a while. A segment that cannot be read at startup is lost. So lasting failures
+   * hit only nodes that are allowed to lose data (frail nodes), or nodes that have finished starting.
    */
   async #failReads(): Promise<void> {
     const node = this.#someNode();
     const { disk, id } = node;
     const reads = { operation: 'read', pathIncludes: 'log/' } as const;
     if (this.#random.below(2) === 0) {
-      // Replaces the earlier failures, since startup tolerates only a few.
+      // Cancel the failures planned earlier, since startup tolerates only a few read errors.
       this.#endReadErrors.get(id)?.();
       this.#endReadErrors.set(id, disk.failNext({ ...reads, times: this.#random.between(1, 3) }));
       return;

@@ -1,4 +1,4 @@
-/** Collects the records, Merkle tree sums and indexes of each node, for the checkers that compare them. */
+/** Collects the records, Merkle hashes and indexes of each node, for the checkers that compare them. */
 
 import type { NodeId } from '../core/config.ts';
 import { formatDot } from '../core/record/dot.ts';
@@ -63,7 +63,7 @@ async function readableCopy(
   }
 }
 
-/** The sums in each replica's Merkle trees. */
+/** The Merkle root hash of each partition, on each of its replicas. */
 export function sumsOf(cluster: SimCluster, partitions: number): SumsOfPartition[] {
   return Array.from({ length: partitions }, (_, partition) => ({
     partition,

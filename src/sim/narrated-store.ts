@@ -1,4 +1,7 @@
-/** A store that reports merges, hints and reads: to a narrator for one key, and to a trace for all keys. */
+/**
+ * A wrapper around a store that reports merges, hints and reads: to the narrator for the key that it follows, and to the trace for all
+ * keys.
+ */
 
 import type { NodeId } from '../core/config.ts';
 import type { MaybePromise } from '../core/maybe-promise.ts';

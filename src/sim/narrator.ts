@@ -1,7 +1,7 @@
 /**
- * Tells the story of one key: each client operation, message, merge and fault, in the order of virtual time.
+ * Writes a human-readable log of one key: each client operation, message, merge and fault, in the order of virtual time.
  *
- * A failing seed is run again with a narrator; since runs are deterministic, the story shows exactly what happened.
+ * A failing seed is run again with a narrator; since runs are deterministic, the log shows exactly what happened.
  */
 
 import { equalBytes } from '../core/bytes.ts';
@@ -15,7 +15,7 @@ import { decodeMessage } from '../protocol/message-codec.ts';
 import type { Message, Reply, Request } from '../protocol/messages.ts';
 import type { Scheduler } from './kernel/scheduler.ts';
 
-/** Longer stories lose their first lines, because the violation is at the end. */
+/** Beyond this length the oldest lines are dropped, because the violation is at the end. */
 const linesMax = 400;
 /** Maximum number of consecutive reports of the same log event of a node. */
 const repeatsMax = 2;
@@ -23,7 +23,7 @@ const repeatsMax = 2;
 export class Narrator {
   readonly #key: Uint8Array;
   readonly #lines: string[] = [];
-  /** Requests about the key. Their replies do not name it, but are reported too. */
+  /** The ids of requests about the key. Replies do not name the key, so they are recognised by these ids. */
   readonly #requests = new Set<string>();
   #scheduler: Scheduler | undefined;
   #lastSource = '';
@@ -33,7 +33,7 @@ export class Narrator {
     this.#key = key;
   }
 
-  /** A run starts; the story uses its virtual time. */
+  /** Called when a run starts; the log takes its timestamps from this scheduler. */
   begin(scheduler: Scheduler): void {
     this.#scheduler = scheduler;
   }

@@ -1,6 +1,6 @@
 /**
- * The load of a simulated node: requests, calls, timers and queues. It must stay bounded, and be almost
- * nothing in a quiet phase.
+ * The load of a simulated node: requests, calls, timers and queues. The load must stay bounded, and be close to zero when the cluster is
+ * idle.
  */
 
 import type { DynamoNode } from '../replica/node.ts';

@@ -1,6 +1,7 @@
 /**
- * An earlier release, which some nodes run until their cluster is upgraded, so that two releases serve together under all faults. Tests
- * load the real code from the history of the repository (`test/support/releases/`). Otherwise the current code plays that release.
+ * An earlier release, which some nodes run until their cluster is upgraded, so that mixed-version clusters are tested under all faults.
+ * Tests load the real code of that release from the history of the repository (`test/support/releases/`). Otherwise the current code stands
+ * in for it.
  */
 
 import { firstLevel, latestLevel } from '../core/ring/cluster-level.ts';
@@ -11,7 +12,7 @@ import { openLogStore } from '../storage/log-store.ts';
 
 /** The entry points of a release that a simulated machine calls. */
 export interface OtherRelease {
-  /** The latest compatibility level that it speaks. */
+  /** The latest compatibility level (version of formats and protocols) that the release supports. */
   readonly level: number;
   readonly NodeProcess: Pick<typeof NodeProcess, 'start'>;
   readonly openLogStore: typeof openLogStore;
@@ -22,7 +23,7 @@ export interface OtherRelease {
 /** The compatibility levels of the releases that are guaranteed to work with this release: the last two. */
 export const supportedEarlierLevels: readonly number[] = [latestLevel - 2, latestLevel - 1];
 
-/** The levels that a seed draws for an upgrade. Nodes still speak the first level, so it is drawn too, but less often. */
+/** The levels from which a simulated upgrade may start. Nodes still support the first level, so it is included too, with less weight. */
 export const drawnEarlierLevels: readonly number[] = [
   firstLevel,
   ...supportedEarlierLevels,

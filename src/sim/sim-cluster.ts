@@ -13,7 +13,10 @@ import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import type { OtherRelease } from './other-release.ts';
 
-/** The settings that all nodes share; each gets its own id. The cluster is founded at the latest compatibility level by default. */
+/**
+ * The settings that all nodes share; each gets its own id. By default the cluster starts at the latest compatibility level (the version of
+ * its formats and protocols).
+ */
 export type SharedConfig = Omit<NodeConfig, 'id' | 'members'>;
 
 export interface ClusterOptions {
@@ -36,8 +39,8 @@ export interface ClusterOptions {
 /** How often a condition is checked while waiting for it. */
 const pollMicros = 10_000;
 /**
- * The last node of an earlier release is upgraded early with a probability of 1 in this many per start. The compatibility level may then
- * rise, which ends the mixed-version phase.
+ * On each start, the only remaining node of an earlier release is upgraded with a probability of one in this many. The compatibility level
+ * may then rise, which ends the mixed-version phase early.
  */
 const lastUpgradeOneIn = 8;
 
@@ -84,7 +87,7 @@ export class SimCluster {
     };
   }
 
-  /** Tells the network the current nodes, besides the nodes of another cluster. */
+  /** Updates the network's member list with this cluster's nodes, keeping the nodes of any other cluster on the same network. */
   #tellNetwork(): void {
     const others = this.network.members.filter((id) => !this.#machines.has(id));
     this.network.members = [...others, ...this.nodes.map(({ id }) => id)];
@@ -109,7 +112,7 @@ export class SimCluster {
 
   /** Adds a machine that joined while the others run. It is not started. */
   addJoined(member: Member, joined: ClusterRecord): SimNode {
-    // The record comes from a member that may run another release, so it is read from its text.
+    // The record may come from a member that runs another release, so it is serialized and parsed again.
     const node = this.#newMachine(member.id, this.#options.members, parseRecord(recordText(joined)));
     this.nodes = [...this.nodes, node];
     this.#tellNetwork();
@@ -153,8 +156,8 @@ export class SimCluster {
   }
 
   /**
-   * Waits until all nodes run this release and the compatibility level has risen; resolves to the problems. `startJoined` starts members
-   * without a machine, since the level waits for them too.
+   * Waits until all nodes run this release and the compatibility level has risen; resolves to a message for each problem. `startJoined`
+   * must start members that have joined but have no machine yet, since the level cannot rise without them.
    */
   async whenUpgraded(withinMicros: number, startJoined?: () => void): Promise<readonly string[]> {
     if (this.#options.upgrade === undefined) return [];

@@ -1,5 +1,5 @@
 /**
- * One simulated machine: its disk and clock, which outlive the process, and the incarnation (`Life`) that runs on them.
+ * One simulated machine: its disk and clock, which outlive the process, and the current incarnation (`Life`: one run of the process).
  *
  * An incarnation is the real node process (`replica/node-process.ts`) over simulated ports. A crash kills it between two events, or in the
  * middle of a disk operation or a send. The kind of crash determines which data the disk loses.
@@ -88,7 +88,7 @@ export class SimNode {
   #life: Life | undefined;
   #lives = 0;
   #isEarlier = false;
-  /** Disk operations and sends left until an armed crash; undefined if none is armed. */
+  /** A scheduled ("armed") crash, and the number of disk operations and sends left until it happens; undefined if none is armed. */
   #crashCountdown: { operations: number; readonly manner: CrashManner } | undefined;
 
   constructor(options: {
@@ -222,7 +222,7 @@ export class SimNode {
     }
   }
 
-  /** The format of the cluster file is the compatibility level of the cluster. */
+  /** The cluster's compatibility level according to this disk: it equals the format version of the cluster file. */
   get #levelOnDisk(): number {
     const head = new TextDecoder().decode(this.disk.readNow(clusterFilePath)?.subarray(0, 32));
     return Number(/^\{"format":(\d+),/.exec(head)?.[1] ?? firstLevel);
@@ -235,7 +235,7 @@ export class SimNode {
     const speaks = release.level;
     const observer = hearing(this.id, life, this.#world);
     const disk = this.disk.session();
-    // Caches came with the release that brought transactions.
+    // Caches were introduced at the same compatibility level as transactions.
     const hasCaches = config.caches !== undefined && speaks >= levelFor.transactions;
     const caches = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
     return {
@@ -359,9 +359,7 @@ export class SimNode {
     this.disk.replace(content);
   }
 
-  /**
-   * Crashes before the disk operation or send with this number, counted from now, wherever the code then is.
-   */
+  /** Schedules a crash just before the nth disk operation or send from now, where n is `operations`. */
   armCrash(operations: number, manner: CrashManner): void {
     this.#crashCountdown = { operations, manner };
   }

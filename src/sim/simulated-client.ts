@@ -18,7 +18,7 @@ export interface SimulatedRequest {
   readonly r?: number;
   readonly w?: number;
   readonly timeoutMs?: number;
-  /** From a read or write of the same key: the write wins over that version even if clocks are wrong. */
+  /** The `context` of an earlier read or write of the same key. This write then wins over that version even if clocks are wrong. */
   readonly context?: string | undefined;
 }
 

@@ -13,7 +13,7 @@ import type { SimRandom } from './kernel/sim-random.ts';
 import { SimulatedClient } from './simulated-client.ts';
 import type { World } from './kernel/simulation.ts';
 
-/** A node may have to wait a second for its own clock. */
+/** Maximum startup time. A restarted node may have to wait a second for its wall clock to pass the timestamps that it may have issued. */
 const startWithinMicros = 30_000_000;
 const healthyMicros = 30_000_000;
 

@@ -40,7 +40,7 @@ export interface SimulationOptions {
   readonly r?: number;
   /** Replicas that must have a write durable; a majority of `n` by default. */
   readonly w?: number;
-  /** With `strict` only owners count toward W; `sloppy` by default. */
+  /** With `strict`, hints on fallback nodes do not count toward W; `sloppy` by default. */
   readonly quorumMode?: 'sloppy' | 'strict';
   /** Whole milliseconds, up to a day. */
   readonly timing?: Partial<Timing>;
@@ -59,7 +59,7 @@ export interface SimulationOutcome<Result> {
 
 const nodesMax = 9;
 const dayMs = 86_400_000;
-/** A node may have to wait a second for its own clock. */
+/** Maximum startup time. A restarted node may have to wait a second for its wall clock to pass the timestamps that it may have issued. */
 const startWithinMicros = 30_000_000;
 const connectWithinMicros = 30_000_000;
 
@@ -113,7 +113,7 @@ function settingsOf(options: SimulationOptions): Settings {
   check('n', n, nodes);
   check('r', r, n);
   check('w', w, n);
-  // With an invalid time, the run would never move on.
+  // An invalid duration would keep virtual time from advancing.
   for (const [name, ms] of Object.entries(options.timing ?? {})) {
     if (!Object.hasOwn(defaultTiming, name))
       throw new StoreError('CONFIG_INVALID', `there is no timing.${name}`);
@@ -126,7 +126,7 @@ async function startCluster(world: World, settings: Settings): Promise<SimCluste
   const { nodes, ...config } = settings;
   const cluster = ordinaryCluster(world, { nodes, config });
   const isUp = await cluster.startAll(startWithinMicros);
-  // Until a new node has synced with the other nodes, its "not found" does not count toward a read quorum. At least two nodes must vouch.
+  // Until a new node has synced with the other nodes, it is in `doubt`: its "not found" does not count toward a read quorum.
   const isReady = (): boolean =>
     cluster.isConnected && cluster.nodes.every(({ store }) => store?.status().doubt === false);
   if (!isUp || !(await cluster.waitUntil(isReady, connectWithinMicros))) {

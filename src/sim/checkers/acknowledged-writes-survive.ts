@@ -1,8 +1,8 @@
 /**
  * Checks that an acknowledged write is readable again once its replicas are available, despite all faults in between.
  *
- * After the last fault and a quiet phase, every key is read. The result must be the acknowledged write with the highest dot, or a later
- * version. So a deleted key must also stay deleted. Writes that a power loss may destroy at this durability level
+ * After the last fault and a quiet phase, every key is read. The result must be the acknowledged write with the highest dot (version id),
+ * or a later version. So a deleted key must also stay deleted. Writes that a power loss may destroy at this durability level
  * (`losses-stay-within-the-level.ts`) are exempt.
  */
 

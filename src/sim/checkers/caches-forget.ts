@@ -4,7 +4,10 @@ import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation } from '../clients/history.ts';
 import type { Violation } from './broken-promise.ts';
 
-/** An eviction cutoff, and the time from which enough nodes knew it that every read quorum includes one of them. */
+/**
+ * A cache's eviction cutoff (versions up to that timestamp count as evicted), and the time from which every read quorum included a node
+ * that knew the cutoff.
+ */
 export interface AgreedCut {
   readonly micros: number;
   readonly cutMs: number;

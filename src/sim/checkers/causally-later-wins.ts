@@ -1,6 +1,4 @@
-/**
- * Checks that a write whose client names the version that it has seen gets a later timestamp than that version, even if clocks are wrong.
- */
+/** Checks that a write with a causal context gets a later timestamp than the version in that context, even if clocks are wrong. */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
 import { isWrite, mintedDot, type Operation } from '../clients/history.ts';

@@ -2,9 +2,10 @@
  * Checks that atomic updates are linearizable: they take effect one after the other, in real-time order, and each applies to the result of
  * the previous update. So no update is lost or applied twice.
  *
- * Every update appends its id to the list under its key, or starts a new list, so each list shows its own history. The checker needs two
- * rules. Ordered by their dots, versions extend each other. And no reply has a dot below a dot that was known before the request. Both
- * rules take linear time to check, and together they give an order that explains every reply.
+ * Every update appends its id to the list under its key, or starts a new list, so each list shows its own history. The checker verifies two
+ * rules. First, when versions are sorted by dot (version id), each list extends the previous list. Second, no reply returns a version older
+ * than one that was returned before its request began. Both rules take linear time to check, and together they give an order that explains
+ * every reply.
  *
  * A client that retries may only learn that its update was already applied. Later lists must contain that update.
  */
@@ -58,7 +59,7 @@ function forks(operations: readonly ListOperation[]): string[] {
     const earlier = before?.shown.list ?? [];
     const isExtended = earlier.every((id, index) => list[index] === id);
     const first = beginners.get(list[0] ?? -1);
-    // An operation that replaced the value, or found none after a delete, is the first in its new list.
+    // A new list is legitimate: it is empty, or starts with an operation that replaced the value or found the key deleted.
     const isNew = list.length === 0 || (first !== undefined && !earlier.includes(first.id));
     if (!isExtended && !isNew) {
       messages.push(
@@ -71,7 +72,7 @@ function forks(operations: readonly ListOperation[]): string[] {
   return messages;
 }
 
-/** Finds replies with a version below a version that was known before their request. */
+/** Finds stale replies: their version is older than one that had been returned before their request began. */
 function goesBack(operations: readonly ListOperation[]): string[] {
   const told = toldOf(operations);
   const byStart = told.toSorted((left, right) => left.startMicros - right.startMicros);

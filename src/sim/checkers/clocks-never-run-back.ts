@@ -1,6 +1,6 @@
 /**
- * Checks that an actor gives each write a later timestamp than its earlier writes, across restarts and jumps of the wall clock, and uses
- * each dot once. A node whose disk was lost or rolled back is a new actor.
+ * Checks that an actor (a node's identity as a writer) gives each write a later timestamp than its earlier writes, across restarts and
+ * jumps of the wall clock, and never reuses a dot (version id). A node whose disk was lost or rolled back is a new actor.
  */
 
 import { formatDot } from '../../core/record/dot.ts';

@@ -14,7 +14,7 @@ const guarantee = 'deletes-stay';
 export function deletesStay(evidence: {
   /** Operations of clients whose quorums always intersect. */
   readonly history: readonly Operation[];
-  /** Whether any two read quorums share a replica. If so, versions that a read has shown count too. */
+  /** Whether any two read quorums share a replica. If so, a delete that a read has observed also constrains later reads. */
   readonly readQuorumsMeet: boolean;
 }): Violation[] {
   const broken: Violation[] = [];

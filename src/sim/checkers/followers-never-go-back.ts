@@ -1,8 +1,8 @@
 /**
  * Checks monotonic reads in a follower region: it may lag, but never returns an older version of a key after a newer version.
  *
- * Its clients only read. After a tombstone was purged they find nothing. In that case the writing region must have had a delete, or an
- * expiring value, that is at least as new as the version returned before.
+ * The follower's clients only read. Once a tombstone is purged, a read returns no version at all. That is accepted only if the writing
+ * region had a delete, or an expiring value, at least as new as the version returned before.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';

@@ -14,7 +14,7 @@ export interface IndexOfNode {
 export function indexSurvivesRestarts(evidence: {
   readonly before: readonly IndexOfNode[];
   readonly after: readonly IndexOfNode[];
-  /** The source from which the nodes started again. */
+  /** What the nodes rebuilt their index from, for the violation message. */
   readonly startedFrom: string;
 }): Violation[] {
   const broken: Violation[] = [];

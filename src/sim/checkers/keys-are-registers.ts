@@ -2,8 +2,8 @@
  * Checks that a key is a linearizable register if any two quorums of its replicas intersect. There is one exception: a write whose
  * timestamp is below an already known version (an overtaken write) may be ordered earlier.
  *
- * Uses the zone algorithm of Gibbons and Korach (1997). No write is overtaken if every write names the newest known version of the key, or
- * if all writes go through one node. With `stampsFollowTime` the checker verifies this too.
+ * Uses the zone algorithm of Gibbons and Korach (1997). No write is overtaken if every write carries the newest known version of the key as
+ * its causal context, or if all writes go through one node. With `stampsFollowTime` the checker verifies this too.
  */
 
 import { formatDot } from '../../core/record/dot.ts';

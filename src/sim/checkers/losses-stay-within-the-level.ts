@@ -2,8 +2,8 @@
  * Checks that the weaker durability levels lose no more than documented. `interval` and `never` lose writes only in a power loss, and
  * `interval` only the writes of the last interval before it.
  *
- * A simulated disk knows since when it has had unsynced data, so the possible loss is known exactly. A write may be lost only if at least W
- * nodes lost power while they may have held it unsynced. With fewer such nodes, one copy survives.
+ * A simulated disk records the time of its oldest unsynced write, so the possible loss is known exactly. A write may be lost only if at
+ * least W nodes lost power while they may have held it unsynced. With fewer such nodes, one copy survives.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -13,7 +13,10 @@ import type { Violation } from './broken-promise.ts';
 
 const guarantee = 'losses-stay-within-the-level';
 
-/** Whether at least W replicas of a write may have lost it: in a power loss, or as `frail` nodes, which may also lose durable data. */
+/**
+ * Whether at least W replicas of a write may have lost it, either in a power loss or because they are `frail` (their disks may lose even
+ * fsynced data).
+ */
 export function mayBeLostToPower(
   write: WriteOperation,
   powerLosses: readonly PowerLoss[],
@@ -40,7 +43,7 @@ export function lossesStayWithinTheLevel(evidence: {
   const { intervalMs } = durability;
   const broken: Violation[] = [];
   for (const { node, atMicros, durableToMicros, servingSinceMicros } of powerLosses) {
-    // If a process exited before its fsync, the data waits for the next process, however long that takes.
+    // If a process exited before its fsync, the data stays unsynced until the next process starts, so no bound applies.
     if (servingSinceMicros === undefined || servingSinceMicros > durableToMicros) continue;
     const unsyncedMs = (atMicros - durableToMicros) / 1_000;
     if (unsyncedMs <= intervalMs + slackMicros / 1_000) continue;

@@ -1,6 +1,6 @@
 /**
- * Checks that no read returns a value that was never written. That excludes torn and mixed values, values of other keys, of refused writes
- * and of writes that had not begun, and values under a wrong dot.
+ * Checks that no read returns a value that was never written. It reports torn or mixed values, values of other keys, values of writes that
+ * were refused or had not begun, and values returned with the wrong dot (version id).
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';

@@ -24,7 +24,7 @@ export interface LoadSample {
 export interface LoadBounds {
   /** Clients, each with one request at a time. */
   readonly clients: number;
-  /** Number of requests that one client may have in flight, since it times out before nodes do. */
+  /** Number of requests that nodes may still be executing for one client, which times out and moves on before the nodes do. */
   readonly requestsOfClient?: number;
   readonly nodes: number;
   /** Whether nodes run a Redis frontend and keep a cache. */
@@ -40,25 +40,22 @@ export interface NetworkLoad {
   readonly events: number;
 }
 
-/** Timers of an idle node: one for each of its loops and its clock, and a handoff for each member. */
+/** Timers of an idle node: one for each background loop and for its clock, plus hinted-handoff timers for each member. */
 const quietTimersMax = (nodes: number): number => 8 + 3 * nodes;
 /** A Redis frontend watches the keys of its settings at their owners. Each watch is a call, with timers at both ends. */
 const watchesMax = (nodes: number): number => 2 * nodes;
 const timersOfWatch = 3;
 /** Heartbeats and background comparisons. */
 const quietCallsMax = (nodes: number): number => 4 * nodes;
-/**
- * Events other than timers: frames, silent connections that time out, disk operations, and the scenario's
- * own.
- */
+/** Events other than timers: frames, timeouts of silent connections, disk operations, and events of the scenario itself. */
 const quietEventsMax = (nodes: number): number => 20 + 4 * nodes * nodes;
-/** A tombstone floor or a heartbeat may cause a small write at that instant. */
+/** Even an idle node may be writing a little when it is sampled, caused by a heartbeat or a new tombstone GC watermark. */
 const quietLogBytesMax = 4_096;
 /** Files other than segments: a lock, and a checkpoint while it is written. */
 const filesBesideSegmentsMax = 8;
 /** Work that waits for a paused process: three seconds of frames, timers and completions. */
 const waitingMax = 5_000;
-/** A write continues after its reply, for as long as a request may take, so a busy client leaves many calls. */
+/** Replication continues after the client's reply, up to the request timeout, so one busy client causes many concurrent calls. */
 const callsPerClient = 1_000;
 /** Old requests may still be in flight when the next requests arrive. */
 const requestsOfClientUsually = 4;

@@ -2,16 +2,18 @@
  * Checks these guarantees for plain writes and atomic updates on the same keys (`clients/mixed-history.ts`):
  *
  * - A write takes effect at most once.
- * - An acknowledged plain write or delete loses only to a client's write with a later timestamp: one that had not finished
- *   when it began, allowing for clock skew. Failed conditions, reads, recovery and cache renewals are no client's writes.
- * - A weak write, which only hints or `w=1` may have acknowledged, can take effect late. It can lose to an atomic update that
- *   never saw it, and overwrite one made up to the clock skew later. A write that a quorum acknowledged can do neither.
- *   A weak delete wins over later updates that only set an expiry.
+ * - An acknowledged plain write or delete is overwritten only by a client write that may have a later timestamp, that is, a write that had
+ *   not finished when the first write began, allowing for clock skew. Failed conditions, reads, recovery and cache renewals do not count as
+ *   client writes.
+ * - A weak write (acknowledged at `w=1`, or possibly only by hints) can take effect late. It can lose to an atomic update that never saw
+ *   it, and it can overwrite an atomic update made later by at most the clock skew. A write that a quorum acknowledged can do neither. A
+ *   weak delete wins over later updates that only set an expiry.
  * - Atomic updates and quorum reads are linearizable.
- * - A key may be absent after its TTL, and in a cache at any time. A deleted value comes back in neither case.
+ * - A key may be absent after its TTL, and in a cache at any time. Neither expiry nor eviction brings a deleted value back.
  *
- * Each list names the writes that made it, so no search is needed: every answer is compared with every write that had taken effect before
- * its request. Like the zones of Gibbons and Korach (1997), two lists must not interleave.
+ * Each value is a list of the ids of the writes that produced it, so no search is needed: every reply is compared with every write that had
+ * taken effect before its request. As with the zones of Gibbons and Korach (1997), the periods in which two lists are current must not
+ * interleave.
  */
 
 import type { MixedOperation } from '../clients/mixed-history.ts';
@@ -47,9 +49,9 @@ class KeyHistory {
   readonly #observations: readonly Observation[];
   readonly #skewMicros: number;
   readonly #isEvictable: boolean;
-  /** For each write that was observed: the first end of such an observation, and the first id of its list. */
+  /** For each observed write: the earliest end of an operation that observed it, and the first id of the list that contained it. */
   readonly #observed = new Map<number, { readonly byMicros: number; readonly head: number }>();
-  /** For each list, by its first id: the last start of an observation. */
+  /** For each list, keyed by its first id: the latest start of an operation that observed it. */
   readonly #currentAtMicros = new Map<number, number>();
 
   constructor(operations: readonly MixedOperation[], skewMicros: number, isEvictable: boolean) {
@@ -86,7 +88,7 @@ class KeyHistory {
     });
   }
 
-  /** Finds writes that were applied to two values, and values that two updates have changed. */
+  /** Finds writes that were applied twice, and values that two different updates both used as their input. */
   findForks(): string[] {
     const previous = new Map<number, number | undefined>();
     const next = new Map<number, number>();
@@ -156,7 +158,7 @@ class KeyHistory {
     })?.by;
   }
 
-  /** Whether the key may be absent during `reader`, although `write` came before. */
+  /** Whether `reader` may legitimately find the key absent, although `write` preceded it. */
   #mayBeAbsent(write: MixedOperation, reader: MixedOperation): boolean {
     if (this.#isEvictable || isDeletion(write)) return true;
     const begun = this.#writes.filter(({ startMicros }) => startMicros <= reader.endMicros);
@@ -224,7 +226,7 @@ function show(list: readonly number[]): string {
   return list.length === 0 ? 'no value' : `[${list.join(' ')}]`;
 }
 
-/** An operation in one line, for messages and stories. */
+/** An operation in one line, for violation messages and the narrated log. */
 export function describeOperation({
   id,
   kind,

@@ -2,9 +2,9 @@
  * Checks monotonic reads where every read quorum intersects every write quorum. A read returns a version at least as new as any version
  * that was acknowledged, or read by any client, before the read began.
  *
- * This needs write-back before the reply (Attiya, Bar-Noy, Dolev 1995). Under `sloppy` with spare nodes, quorums may not intersect, so the
- * checker skips those runs. A version returned by a read constrains later reads only if any two read quorums also intersect (2R > N).
- * Otherwise a read at R = 1 may return a write that no other replica has yet.
+ * This requires a read to write its result back to a quorum before it replies (Attiya, Bar-Noy, Dolev 1995). With sloppy quorums and more
+ * than N nodes, quorums may not intersect, so the checker skips those runs. A version returned by a read constrains later reads only if any
+ * two read quorums also intersect (2R > N). Otherwise a read at R = 1 may return a write that no other replica has yet.
  */
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';

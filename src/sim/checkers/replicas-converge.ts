@@ -1,8 +1,8 @@
 /**
  * Checks convergence: some time after the last fault all replicas of a key hold the same bytes, even without reads.
  *
- * The checker compares both the bytes and the Merkle tree sums that anti-entropy uses. Comparing only sums could miss a bug in the sums.
- * Comparing only bytes could miss a bug that makes replicas compare forever.
+ * The checker compares both the bytes and the Merkle hashes ("sums") that anti-entropy uses. Comparing only hashes could miss a bug in the
+ * hashing. Comparing only bytes could miss hashes that differ for equal data, which would keep anti-entropy busy forever.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -19,7 +19,7 @@ export interface CopiesOfKey {
 
 export interface SumsOfPartition {
   readonly partition: number;
-  /** The sum of the partition in each replica's Merkle tree. */
+  /** The partition's Merkle root hash on each replica. */
   readonly sums: readonly { readonly node: string; readonly sum: VersionSum }[];
 }
 

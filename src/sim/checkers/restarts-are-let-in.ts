@@ -6,7 +6,7 @@
 import { losesDurableBytes, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { Violation } from './broken-promise.ts';
 
-/** `doubted` is the number of times that a peer refused a node because of an old disk. */
+/** `doubted` is the number of times that a peer rejected a node because its disk seemed to be rolled back. */
 export function restartsAreLetIn(evidence: {
   readonly plan: SwarmPlan;
   readonly doubted: number;

@@ -2,7 +2,7 @@
  * Checks that a replaced or deleted value stays replaced or deleted, even if clocks are wrong. An acknowledged write that began well after
  * another write had finished must have the later timestamp, even if the earlier write's outcome was `unknown`.
  *
- * Without a context the last write wins. An earlier write with a later timestamp would therefore come back sooner or later.
+ * Without a causal context, the highest timestamp wins. If the earlier write had the higher timestamp, its value would eventually reappear.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';

@@ -1,5 +1,5 @@
 /**
- * Checks that tombstones are purged. Once repair has finished and the tombstone floor has passed the last delete, no node holds a
+ * Checks that tombstones are purged. Once repair has finished and the tombstone GC watermark has passed the last delete, no node holds a
  * tombstone, and after compaction no log file contains a tombstone.
  */
 

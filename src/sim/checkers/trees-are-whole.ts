@@ -1,4 +1,7 @@
-/** Checks that each node has all pages of the trees that it stores, and that unused pages are removed. Inspects the disks of idle nodes. */
+/**
+ * Checks that each node has all pages of the B+trees (large values) that it stores, and that unused pages are removed. Inspects the disks
+ * of idle nodes.
+ */
 
 import type { PageName } from '../../core/pages/page-name.ts';
 import { decodePage, namesIn } from '../../core/pages/page.ts';
@@ -48,7 +51,7 @@ async function rootsIn(store: PageStore, partition: number): Promise<readonly St
   return roots;
 }
 
-/** The number of pages below a version; undefined if one is missing. */
+/** The number of pages in the subtrees rooted at `names`; undefined if a page is missing. */
 async function countBelow(
   store: PageStore,
   tree: TreeName,

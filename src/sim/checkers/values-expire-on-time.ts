@@ -2,8 +2,8 @@
  * Checks that a value is readable until its expiry time and never after, and that a value without an expiry stays. The expiry time is part
  * of the version, so it is the same on all replicas.
  *
- * The coordinator of a read uses its estimate of the cluster's time. So the checker uses that estimate too, both from the arrival of the
- * read and from its reply. In between, the estimate may have stepped back as the node heard from more members.
+ * The coordinator of a read uses its estimate of the cluster's time. The checker therefore uses that estimate too, sampled when the read
+ * arrives and when it is answered. Between the two samples, the estimate may have stepped back as the node heard from more members.
  */
 
 import { formatDot } from '../../core/record/dot.ts';

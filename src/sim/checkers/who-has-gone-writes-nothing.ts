@@ -1,6 +1,6 @@
 /**
- * Checks that a write gets no timestamp later than the moment at which its client gave up. Otherwise it would replace a value that the
- * client has since written through another node.
+ * Checks that a write gets no timestamp later than the moment at which its client gave up. Otherwise the write would replace a value that
+ * the client has since written through another node.
  *
  * The client never got a reply, so only a read reveals the timestamp of such a write.
  */
@@ -14,7 +14,7 @@ import type { Violation } from './broken-promise.ts';
 const guarantee = 'who-has-gone-writes-nothing';
 
 export function whoHasGoneWritesNothing(evidence: {
-  /** Operations on nodes whose clocks were never set. */
+  /** Operations on nodes whose clocks never jumped. */
   readonly history: readonly Operation[];
   /** Maximum time by which these clocks may be ahead. */
   readonly toleranceMs: number;

@@ -14,7 +14,7 @@ import type { History } from './history.ts';
 import { SimClient } from './sim-client.ts';
 
 const retriesMax = 6;
-/** One in this many updates picks another node for its key. */
+/** One in this many updates switches to a newly drawn coordinator for its key. */
 const homeOneIn = 20;
 
 export interface AgreeingRun {
@@ -52,8 +52,9 @@ export class AgreeingClient {
   }
 
   /**
-   * Sends an update, and retries at any node while the outcome is unknown and lists the earlier attempts. Resolves to the outcome if the
-   * update was certainly applied, and records a refusal in `operation`. `counter` is the prefix of the rare-path counters.
+   * Sends an update. While the outcome is unknown, retries at any node and passes the ids of the earlier attempts in `retryOf`. Resolves to
+   * the outcome if the update was certainly applied, and records a refusal in `operation`. `counter` is the name prefix of the coverage
+   * counters.
    */
   async change<Answer>(
     operation: ListOperation,

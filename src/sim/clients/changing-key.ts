@@ -25,7 +25,7 @@ interface Write {
   readonly isDelete: boolean;
   /** The values that the write's client had read. */
   readonly read: readonly number[];
-  /** The version that its client had read as one value, while the key kept no siblings. */
+  /** The version that the write's client had read through the single-value API, while siblings were off. */
   readonly readVersion: Dot | undefined;
   /** Whether the node treated this write as a sibling, according to its version of the cluster record. */
   isSibling: boolean;
@@ -48,7 +48,7 @@ interface Reading {
 
 export class ChangingKey {
   readonly #run: SiblingRun;
-  /** The values that each read returned together, and the time since which the key had kept siblings then. */
+  /** For each read of siblings: the values that it returned, and the time at which siblings had last been switched on. */
   readonly #shown: { readonly ids: readonly number[]; readonly sinceMs: number }[] = [];
   readonly #writes: Write[] = [];
   readonly #broken: string[] = [];
@@ -190,7 +190,7 @@ export class ChangingKey {
     });
   }
 
-  /** The version of the cluster record since which the key has kept siblings until the end. */
+  /** The version of the cluster record in which siblings were switched on for the last time. */
   get #keptSince(): number {
     const ended = [...this.#rules].flatMap(([version, keeps]) => (keeps ? [] : [version]));
     return Math.max(0, ...ended) + 1;
@@ -247,7 +247,7 @@ function isLater(dot: Dot | undefined, than: Dot | undefined): boolean {
   return dot !== undefined && than !== undefined && compareDots(dot, than) > 0;
 }
 
-/** Writes by an atomic update, as a counter or a conditional write does. */
+/** Writes the value with an atomic update (Paxos), as a counter or a conditional write does. */
 async function agreed(api: NodeApi, value: Uint8Array | undefined): Promise<WriteOutcome> {
   const outcome = await api.change({
     key,

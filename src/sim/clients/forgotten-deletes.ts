@@ -1,10 +1,10 @@
 /**
- * Explains reads that found neither a value nor a tombstone, because tombstones below the tombstone floor are purged.
+ * Explains reads that found neither a value nor a tombstone, which happens once tombstone GC has purged the tombstone.
  *
- * If a value was known before, such a read is attributed to a delete. If the newest version known when the read began is a delete, that
- * delete is used. Otherwise it is the earliest later delete that may have taken effect. The read is left out if no client learned the
- * timestamp of that delete, or if a Paxos round may have adopted an unacknowledged delete over a rewrite. If no delete explains the read,
- * it stays unchanged, so that the checkers report it.
+ * If the key was known to have a version before, such a read is treated as having seen a delete. If the newest version known when the read
+ * began is a delete, that delete is used. Otherwise the earliest later delete that may have taken effect is used. The read is dropped from
+ * the history if no client learned the timestamp of that delete, or if Paxos may have applied a late, unacknowledged delete (see
+ * `mayBeDeletedLate`). If no delete explains the read, it stays unchanged, so that the checkers report it.
  */
 
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
@@ -80,8 +80,9 @@ function isUnstampedDelete(write: Operation, read: Operation): boolean {
 }
 
 /**
- * Whether a version may be a rewrite, whose ballot hides an unacknowledged delete. That delete wins if it is later than every write
- * that was acknowledged below the ballot.
+ * Whether a late, unacknowledged delete may have removed the version `shown`. That is possible if no client wrote `shown`: it may then be
+ * an older value that Paxos rewrote with its ballot as the timestamp. The delete still wins if it is later than every acknowledged write
+ * older than that ballot.
  */
 function mayBeDeletedLate(shown: Dot, read: Operation, operations: readonly Operation[]): boolean {
   const isWritten = operations.some((write) => compareDots(mintedDot(write) ?? noDot, shown) === 0);

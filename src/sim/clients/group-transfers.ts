@@ -26,8 +26,8 @@ import { AgreeingClient, entryOf, listIn, type AgreeingRun } from './atomic-clie
 import { SimClient } from './sim-client.ts';
 
 /**
- * The first bank keeps its log as a string, and the second as a tree inside the tree of its group. The keys
- * of the third bank are in no group, and each account of the last bank is in a group of its own.
+ * The four banks. The first stores its log as a string, and the second as a B+tree nested in the B+tree of its key group. The keys of the
+ * third bank are in no key group, and each account of the fourth bank is in a key group of its own.
  */
 export const transferGroups = ['{bank}', '{long bank}', 'loose bank', 'spread bank'] as const;
 type Group = (typeof transferGroups)[number];
@@ -36,7 +36,7 @@ const accounts = 4;
 const amountAtFirst = 100;
 const openAgainMicros = 500_000;
 const triedAgainMicrosMax = 200_000;
-/** One transfer in this many moves the log to its other key. */
+/** One transfer in this many renames the log, which alternates between two keys. */
 const renamedOneIn = 7;
 
 const encoder = new TextEncoder();
@@ -58,7 +58,7 @@ export class Transfers {
     this.#options = options;
   }
 
-  /** Opens all accounts, before there are groups. */
+  /** Creates all accounts, before key groups are enabled. */
   async open(): Promise<void> {
     const { world, cluster } = this.#options;
     const client = new SimClient({ ...this.#options, random: world.random.fork('first amounts') });
@@ -77,7 +77,7 @@ export class Transfers {
     }
   }
 
-  /** Resolves once some node has groups. */
+  /** Resolves once key groups are enabled on some node. */
   async whenBegun(withinMicros: number): Promise<boolean> {
     const [group] = transferGroups;
     const { cluster } = this.#options;
@@ -142,7 +142,7 @@ export class TransferClient {
         : kind < 7
           ? await this.read(group)
           : await this.#disturb(group).then(() => true);
-    // A refusal may come at once, while a node is unreachable.
+    // While a node is unreachable, refusals may be immediate, so back off before the next request.
     if (!isDone) await this.#options.world.sleep(this.#random.between(1, triedAgainMicrosMax));
   }
 
@@ -179,7 +179,7 @@ export class TransferClient {
     return true;
   }
 
-  /** Some requests name all their keys in advance, and others request keys while they run. */
+  /** Some transactions declare all their keys in advance, and others discover keys while they run. */
   #keysFor(group: Group): Pick<ChangeTogetherRequest<never>, 'key' | 'keys'> {
     const keys = wantedKeys(group);
     const count = this.#random.below(2) === 0 ? 0 : this.#random.below(keys.length + 1);

@@ -32,10 +32,7 @@ export interface WriteOperation extends OperationBase {
 
 export interface ReadOperation extends OperationBase {
   readonly kind: 'get';
-  /**
-   * The node's time when the read arrived and when it was answered; undefined if the node's clock jumped in
-   * between.
-   */
+  /** The node's time when the read arrived and when it was answered; undefined if the node's clock jumped in between. */
   wallMs?: { readonly from: number; readonly to: number };
   end: { readonly micros: number; readonly outcome: ReadOutcome | NoAnswer } | undefined;
 }
@@ -64,7 +61,7 @@ export function isWrite(operation: Operation): operation is WriteOperation {
   return operation.kind !== 'get';
 }
 
-/** The dot of an acknowledged write; undefined for every other operation. */
+/** The dot (version id) of an acknowledged write; undefined for every other operation. */
 export function acknowledgedDot(operation: Operation): Dot | undefined {
   if (!isWrite(operation) || operation.end?.outcome.kind !== 'stored') return undefined;
   return operation.end.outcome.dot;

@@ -28,7 +28,10 @@ export interface MixedOperation extends Request {
   readonly seen?: readonly number[] | undefined;
   /** The TTL that the operation gives its key. */
   readonly ttlMs?: number | undefined;
-  /** Marks a plain request that need not intersect every prepare quorum: hints may have counted, or its `w` or R is too small. */
+  /**
+   * Marks a plain request whose replicas may not intersect every Paxos prepare quorum, because hints may have counted toward its quorum, or
+   * because its W or R is too small.
+   */
   readonly isWeak?: boolean | undefined;
   /** Marks a request that began after all hints were delivered and all replicas were equal. */
   readonly isSettled?: boolean | undefined;

@@ -1,8 +1,8 @@
 /**
  * Schedules the requests of the mixed workload (`mixed-client.ts`).
  *
- * A lost write is detectable only until the next write hides it. So there are many keys with few requests each, and each key draws its own
- * kinds of requests. They come in bursts, some at the same moment and some one after the other.
+ * A lost write is detectable only until the next write hides it. So there are many keys with few requests each, and each key uses its own
+ * random subset of the request kinds. Requests come in bursts, within which some are concurrent and some sequential.
  */
 
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -16,9 +16,9 @@ export interface MixedWorkload {
 
 const burstsMax = 2;
 const writesPerBurstMax = 2;
-/** Each key has a kind of plain write, a kind of delete, and some further kinds of requests. */
+/** Each key uses one kind of plain write, one kind of delete, and up to this many other request kinds. */
 const furtherKindsMax = 3;
-/** Bounds of the pause between the requests of a burst: round trips of fast and slow networks, and a clock skew. */
+/** Upper bounds for the pause between the requests of a burst, chosen to match round trips on fast and slow networks, and clock skew. */
 const gapsMicros = [1_000, 10_000, 100_000, 1_000_000];
 const lookAfterMicrosMax = 1_000_000;
 const rushMicros = 1_000_000;
@@ -94,7 +94,7 @@ class KeyUser {
     const random = this.#random;
     const { sleep } = this.#client.cluster;
     await sleep(afterMicros);
-    // A read may begin a repair or a renewal, which then races with the writes.
+    // A read may trigger a read repair or a cache renewal, which then races with the writes.
     const sent = random.below(2) === 0 ? [this.send('get')] : [];
     for (let left = random.between(1, writesPerBurstMax); left > 0; left--) {
       if (random.below(3) === 0) await Promise.all(sent);
@@ -128,8 +128,8 @@ export async function contendForLocks(client: MixedClient, workload: MixedWorklo
 }
 
 /**
- * Reads each key plainly and atomically. Call it once all hints are delivered and all replicas are equal. Resolves to the keys
- * that could not be read.
+ * Reads each key twice: with a quorum read, and through Paxos. Call it once all hints are delivered and all replicas are equal. Resolves to
+ * the keys that could not be read.
  */
 export async function readSettled(client: MixedClient, keys: readonly string[]): Promise<string[]> {
   const unread: string[] = [];

@@ -14,7 +14,7 @@ export interface GroupNaming {
   readonly random: SimRandom;
   /** The group is added before this time. */
   readonly withinMicros: number;
-  /** Whether the cluster creates other groups automatically, which must happen first. */
+  /** Whether the cluster creates default key groups automatically. If so, the operator waits for them first. */
   readonly hasFirst: boolean;
   readonly isOver: () => boolean;
 }

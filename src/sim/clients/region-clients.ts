@@ -19,7 +19,7 @@ export interface RegionClientsOptions {
 }
 
 export class RegionClients {
-  /** Writes that survive the loss of their region. */
+  /** Writes that were confirmed in another region, and so must survive the loss of their own region. */
   readonly reached = new Set<Operation>();
   readonly #options: RegionClientsOptions;
   readonly #client: SimClient;

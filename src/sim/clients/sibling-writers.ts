@@ -1,5 +1,5 @@
 /**
- * Clients that write one key that keeps siblings, through any node: they add to what they have read, write without reading, and delete.
+ * Clients that write one key that keeps siblings, through any node: they make read-modify-writes, blind writes and deletes.
  *
  * At the end every acknowledged write must be there, unless a later writer had read it. Writes that an acknowledged write replaced must be
  * gone.
@@ -85,7 +85,7 @@ export class SiblingWrites {
     for (const { id, api } of this.#run.cluster.nodes) {
       if (api?.placementOf(key).owners.includes(api.id) !== true) continue;
       const record = await api.local.get(key).catch((error: unknown) => {
-        // The record was not read since it became corrupt. This read triggers its repair.
+        // The corruption was undetected until now, and this read is what triggers the repair.
         if (errorCodeOf(error) === 'RECORD_CORRUPT') return 'damaged' as const;
         throw error;
       });

@@ -24,7 +24,10 @@ const noticeMicrosMax = 200_000;
 /** If a clock gains or loses more than this during a read, it has jumped. Drift is smaller. */
 const jumpMs = 10;
 
-/** Batches the request with other requests. A batched request uses the cluster's settings, so it can't have options of its own. */
+/**
+ * If `together` is set, the request is batched with other requests. A batched request uses the cluster's settings, so it can't have options
+ * of its own.
+ */
 export interface TogetherOption {
   readonly together?: SimGathering | undefined;
 }
@@ -128,8 +131,8 @@ export class SimClient {
   }
 
   /**
-   * Sends a request to a node and waits for the answer. Settles whatever happens to the node, and adds
-   * nothing to the history. `client` is the connection as the node sees it.
+   * Sends a request to a node and waits for the answer. The promise settles even if the node dies, and nothing is added to the history.
+   * `client` is the connection as the node sees it.
    */
   call<Outcome extends { readonly kind: string }>(
     node: SimNode,

@@ -16,7 +16,7 @@ import {
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 
-/** About the time within which the requests of one pipeline arrive. In the simulation each travels alone. */
+/** Roughly the time within which the requests of one pipeline arrive. The simulation delivers each request separately. */
 const windowMicros = 300;
 
 interface Gathered {

@@ -79,7 +79,7 @@ async function runClient(
       await world.sleep(random.skewed(0, workload.pauseMicrosMax));
     }
     untilPause -= 1;
-    // Draws nothing if the plan has no pipelines, so that old plans stay the same.
+    // Consumes no random number if the plan has no pipelines, so that saved plans replay unchanged.
     if (workload.pipelinePerMillion > 0 && random.chance(workload.pipelinePerMillion)) {
       done += (await runPipeline({ ...options, client, gathering, random })) - 1;
       continue;

@@ -1,5 +1,6 @@
 /**
- * Records which data a power loss may destroy, just before it happens. The simulated disk knows since when the log has had unsynced data.
+ * Records which data a power loss may destroy, just before it happens. The simulated disk knows the time of the log's oldest unsynced
+ * write.
  */
 
 import type { NodeId } from '../../core/config.ts';

@@ -22,7 +22,7 @@ export class SimDirectory {
   #entries = new Map<string, SimEntry>();
   readonly #durable = new Map<string, SimEntry>();
   #unsynced: EntryChange[] = [];
-  /** How many changes have left the front of `#unsynced`. This keeps the mark of an fsync valid. */
+  /** The number of changes removed from the front of `#unsynced`, so that positions returned by `syncMark` stay valid. */
   #settled = 0;
 
   get(name: string): SimEntry | undefined {
@@ -50,12 +50,12 @@ export class SimDirectory {
     this.#change({ unset: from, set: { name: to, entry } });
   }
 
-  /** The mark of the latest change, for an fsync that begins now. */
+  /** The current position in the sequence of changes. An fsync that begins now covers all changes up to this position. */
   syncMark(): number {
     return this.#settled + this.#unsynced.length;
   }
 
-  /** Makes the changes up to the mark durable. */
+  /** Makes the changes up to position `mark` (from `syncMark`) durable. */
   syncTo(mark: number): void {
     for (const change of this.#take(mark)) applyTo(this.#durable, change);
   }

@@ -120,7 +120,7 @@ export class DiskSession implements Disk, FileSession {
   }
 
   syncDirectory(path: string): Promise<void> {
-    // The mark is taken at the start, so changes that complete later are not covered.
+    // The fsync covers only changes that had completed when it was requested.
     const folder = this.#parts.namespace.entry(path);
     const mark = folder?.kind === 'directory' ? folder.syncMark() : 0;
     return this.#run({
@@ -142,9 +142,7 @@ export class DiskSession implements Disk, FileSession {
     this.#openFiles.delete(file);
   }
 
-  /**
-   * Runs one operation. It is admitted now and takes effect at completion, or never if the session has died.
-   */
+  /** Runs one operation. Planned faults are checked now; the effect is applied at completion, or never if the session has died. */
   perform<Result>(step: DiskStep<Result>): Promise<Result> {
     return this.#run(step);
   }

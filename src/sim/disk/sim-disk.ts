@@ -55,7 +55,7 @@ export type DiskSnapshot = SimDirectory & { readonly __brand: 'DiskSnapshot' };
 export class SimDisk implements Disk {
   /** When files exceed this number of bytes, writes fail with `DISK_FULL`. May be changed at any time. */
   capacityBytes: number;
-  /** Called before every operation; `index` counts from 0 over the life of the disk. */
+  /** Called before every operation; `index` counts from 0 since the disk was created. */
   beforeOperation: BeforeOperation | undefined;
   /** Fsyncs of files below this folder succeed but make nothing durable, as on some drives; '' for all files. */
   lyingFolder: string | undefined;
@@ -90,7 +90,7 @@ export class SimDisk implements Disk {
     return this.#session.openFiles.size;
   }
 
-  /** This disk until the next crash. After that the session stays dead for all its users. */
+  /** A handle to this disk that is valid until the next crash, and stays dead afterwards. */
   session(): Disk {
     return this.#session;
   }
@@ -113,9 +113,7 @@ export class SimDisk implements Disk {
     return this.#namespace.root.durableCopy(new Map()) as DiskSnapshot;
   }
 
-  /**
-   * Replaces this disk by another one, empty or with the content of a snapshot. Its current users are dead.
-   */
+  /** Replaces the disk's content with a snapshot, or with nothing. Existing sessions die, as in a crash. */
   replace(content?: DiskSnapshot): void {
     this.crash({ unsynced: 'lose' });
     this.#namespace.root = content?.durableCopy(new Map()) ?? new SimDirectory();

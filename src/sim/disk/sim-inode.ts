@@ -33,7 +33,10 @@ export class SimInode {
   readonly written = new PagedBytes();
   readonly durable = new PagedBytes();
   #unsynced: Change[] = [];
-  /** How many changes have left the front of `#unsynced`. This keeps the mark of an fsync valid while other fsyncs finish. */
+  /**
+   * The number of changes removed from the front of `#unsynced`, so that positions returned by `syncMark` stay valid while other fsyncs
+   * finish.
+   */
   #settled = 0;
   readonly #inFlight = new Set<WriteInFlight>();
   readonly #nowMicros: () => number;
@@ -64,17 +67,17 @@ export class SimInode {
     this.#unsynced.push({ kind: 'truncate', length, atMicros: this.#nowMicros() });
   }
 
-  /** The mark of the latest change, for an fsync that begins now. */
+  /** The current position in the sequence of changes. An fsync that begins now covers all changes up to this position. */
   syncMark(): number {
     return this.#settled + this.#unsynced.length;
   }
 
-  /** Makes the changes up to the mark durable. */
+  /** Makes the changes up to position `mark` (from `syncMark`) durable. */
   syncTo(mark: number): void {
     for (const change of this.#take(mark)) applyTo(this.durable, change);
   }
 
-  /** After a failed fsync the changes up to the mark stay readable but never become durable. */
+  /** Handles a failed fsync: the changes up to position `mark` stay readable but never become durable. */
   forsakeTo(mark: number): void {
     const first = this.#take(mark)[0];
     this.#forsakenSinceMicros ??= first?.atMicros;

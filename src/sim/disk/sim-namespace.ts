@@ -65,7 +65,7 @@ export class SimNamespace {
     return inode;
   }
 
-  /** Creates a folder and its parents; `made` gets each folder that has a new entry. */
+  /** Creates a folder and its parents. Calls `made` with each folder that gained an entry. */
   makeDirectory(path: string, made: (parent: SimDirectory) => void): SimDirectory {
     let folder = this.root;
     for (const part of split(path)) {

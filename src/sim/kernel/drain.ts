@@ -28,7 +28,7 @@ export function inMacrotask<Result>(body: () => Result): Promise<Result> {
   });
 }
 
-/** Returns a drain that has just been seen to work. Throws if none does, e.g. inside a microtask. */
+/** Returns a function that drains the microtask queue, after testing that it works. Throws if no method works, e.g. inside a microtask. */
 export function provenDrain(): Drain {
   const tickCallback = tickCallbackDrain();
   if (tickCallback !== undefined && drains(tickCallback)) return tickCallback;

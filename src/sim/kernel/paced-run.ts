@@ -1,8 +1,9 @@
 /**
  * Runs a simulation interactively: after each event it yields to the real event loop for one tick.
  *
- * A tick drains all microtasks, which `runWorld` (simulation.ts) does synchronously. No other code changes the world, so the history is the
- * same, at a tenth of the speed. Virtual time does not advance between two calls of `play`.
+ * The tick drains all microtasks, whereas `runWorld` (simulation.ts) drains them synchronously. No other code touches the simulation in
+ * between, so both produce the same history, but this class runs at a tenth of the speed. Virtual time does not advance between two calls
+ * of `play`.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -25,11 +26,11 @@ export class PacedRun {
     return this.#world;
   }
 
-  /** Runs events until `flow` has settled, and passes on its result or error. One flow at a time. */
+  /** Runs events until the async function `flow` has settled, and passes on its result or error. Calls must not overlap. */
   async play<Result>(flow: () => Promise<Result>): Promise<Result> {
     let isSettled = false;
     const result = flow().finally(() => (isSettled = true));
-    // The loop below exits when the flow settles, and `await` then passes its error on.
+    // Avoids an unhandled rejection. The error is rethrown by the `await` after the loop.
     result.catch(() => undefined);
     await this.#turn();
     while (!isSettled) {

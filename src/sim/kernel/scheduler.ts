@@ -25,7 +25,7 @@ interface SimEvent {
 
 /** If more events run without virtual time moving on, it is a livelock. */
 const eventsPerMicrosecondMax = 100_000;
-/** With fewer cancelled events than this a sweep is not worthwhile. */
+/** Cancelled events are removed from the heap in bulk only once there are more than this many. */
 const sweepFrom = 1_024;
 
 export class Scheduler {

@@ -1,8 +1,8 @@
 /**
  * The clock of one node under virtual time. It may start wrong, drift, and be set forwards or backwards.
  *
- * The hardware clock outlives the process, but timers do not: they belong to one incarnation and never fire after it. Timers run on the
- * drifting monotonic clock, as on a real machine.
+ * The hardware clock outlives the process, but timers do not: they belong to one process incarnation and never fire after it has ended.
+ * Timers run on the drifting monotonic clock, as on a real machine.
  */
 
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
@@ -13,7 +13,7 @@ import type { SimRandom } from './sim-random.ts';
 /** Wall time at the start of every run: 1 January 2030, UTC. */
 export const simulationStartWallMs = 1_893_456_000_000;
 
-/** A timer fires up to this late, as real timers do. */
+/** A timer fires late by up to this much, as real timers do. */
 const timerLatenessMicrosMax = 1_000;
 /** Maximum duration of an event-loop tick without other delays. */
 const turnMicrosMax = 40;

@@ -44,7 +44,7 @@ export class SimRandom implements Random {
     return sum >>> 0;
   }
 
-  /** The bias of the remainder is below bound / 2^32, which does not matter in a simulation. */
+  /** An integer in [0, bound). The modulo bias is below bound / 2^32, which does not matter in a simulation. */
   below(bound: number): number {
     checkBound(bound);
     return this.next() % bound;

@@ -25,7 +25,7 @@ export type TraceKind =
   | 'answer'
   /**
    * A frame `from` one node `to` another: `what` happened to it, its `bytes`, the `id` of the RPC, the `request` or `reply`, and the number
-   * of `refused` claims.
+   * of `refused` Paxos prepares.
    */
   | 'frame'
   /** A disk `operation` completes: `path`, `position`, `bytes`. */
@@ -38,7 +38,7 @@ export type TraceKind =
 export type TraceFields = Readonly<Record<string, string | number | undefined>>;
 
 const decoder = new TextDecoder();
-/** A trace has only a prefix of larger values. */
+/** Values are truncated to this length in a trace. */
 const valueBytesMax = 64;
 
 export class TraceLog {

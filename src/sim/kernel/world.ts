@@ -1,8 +1,8 @@
 /**
  * The world of one run: virtual time, randomness and listeners.
  *
- * Two loops run it. `simulate` (simulation.ts) is one synchronous call, which needs Node. `PacedRun` (paced-run.ts) yields to the real
- * event loop after each event, so it also runs in a browser. A seed gives the same history in both.
+ * Either of two event loops can drive it. `runWorld` (simulation.ts) is one synchronous call, which needs Node. `PacedRun` (paced-run.ts)
+ * yields to the real event loop after each event, so it also runs in a browser. A seed gives the same history in both.
  */
 
 import type { Narrator } from '../narrator.ts';
@@ -17,7 +17,7 @@ import type { TraceLog } from './trace-log.ts';
 export interface World {
   readonly seed: number;
   readonly scheduler: Scheduler;
-  /** Fork it, so that each concern has its own stream. */
+  /** The root random generator. Users call `fork` on it, so that each concern has its own stream. */
   readonly random: SimRandom;
   readonly sometimes: Sometimes;
   /** Narrates the events of one key, if requested. */
@@ -26,13 +26,13 @@ export interface World {
   readonly traceLog: TraceLog | undefined;
   /** Another release, which some nodes run beside the current release; usually none. */
   readonly otherRelease: OtherRelease | undefined;
-  /** Notes an action on the cluster, in the story and in the trace. */
+  /** Logs an action on the cluster to the narrator and the trace. */
   note(text: string): void;
   /** Resolves after this much virtual time. */
   sleep(micros: number): Promise<void>;
   /**
-   * Resolves after all effects of the running event, and before the next event. So the caller's next action has the same result whether or
-   * not it waited for a user in between.
+   * Resolves after all effects of the running event, and before the next event. This keeps a run deterministic even if the caller pauses
+   * for user input before its next action.
    */
   afterEvent(): Promise<void>;
 }
@@ -87,12 +87,12 @@ export class SimulatedWorld implements World {
     });
   }
 
-  /** Whether a flow waits for the end of the event. */
+  /** Whether any caller is waiting in `afterEvent`. */
   get isAwaited(): boolean {
     return this.#waiting.length > 0;
   }
 
-  /** Called by the loop between two events: resumes the first flow that waits in `afterEvent`. */
+  /** Called by the event loop between two events: resumes the first caller waiting in `afterEvent`. */
   endEvent(): void {
     this.#waiting.shift()?.();
   }

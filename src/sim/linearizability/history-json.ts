@@ -36,7 +36,7 @@ export function historyJson(operations: readonly Operation[]): string {
   return `{"format":"mini-dynamo-history","version":1,"operations":[\n${lines.join(',\n')}\n]}\n`;
 }
 
-/** Gives each operation to the first client that is free when it starts. */
+/** Assigns client numbers: each operation goes to the first client that is idle when the operation starts. */
 function clientsOf(operations: readonly Operation[]): Map<number, number> {
   const freeFromMicros: number[] = [];
   const clients = new Map<number, number>();

@@ -22,7 +22,7 @@ interface Cluster {
   latestStart: { micros: number; operation: RegisterOperation | undefined };
 }
 
-/** The caller must leave out unfinished reads, since they show nothing. Throws if two writes have the same value. */
+/** The caller must leave out unfinished reads, since they returned no value. Throws if two writes have the same value. */
 export function judgeByZones(operations: readonly RegisterOperation[]): RegisterVerdict {
   const clusters = clustersOfWrites(operations);
   for (const read of operations) {
@@ -80,7 +80,7 @@ function judgeClusters(clusters: Cluster[]): RegisterVerdict {
   return { linearizable: true };
 }
 
-/** For each cluster, the cluster with the latest start among it and all earlier clusters. */
+/** Element i is the cluster with the latest start among clusters 0 to i. */
 function latestOfPrefixes(clusters: readonly Cluster[]): Cluster[] {
   const prefixes: Cluster[] = [];
   for (const cluster of clusters) {

@@ -1,9 +1,9 @@
 /**
- * Converts the operations on one key to the history of a register whose values are dots.
+ * Converts the operations on one key to the history of a register whose values are dots (version ids: a timestamp and its writer).
  *
- * A write is *indeterminate* if its outcome was `unknown` or it got no reply. If the client never learned its dot, only a read can reveal
- * it. A put is then recognised by its value. A tombstone that matches no other operation belongs to one of the unanswered deletes at the
- * node in its dot, and starts no earlier than the first of these deletes.
+ * A write is *indeterminate* if its outcome was `unknown` or it got no reply. If the client never learned the write's dot, only a read can
+ * reveal that dot. A put is then recognised by its value. A tombstone that matches no other operation is attributed to the earliest
+ * unanswered delete that was sent to the node named in the tombstone's dot.
  *
  * A write is *overtaken* if its timestamp is below a version that was acknowledged or read before the write started. It loses although it
  * came later. This is the only way in which keys are weaker than registers.
@@ -111,7 +111,7 @@ function timestampedWrites(
   return [...byDot.values()];
 }
 
-/** The unanswered write that a read shows under `dot`, or the first possible one. */
+/** The unanswered write that produced the version `dot`, which `read` returned. If several writes qualify, returns the first. */
 function writeOfDot(
   read: ReadOperation,
   dot: Dot,

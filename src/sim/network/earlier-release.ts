@@ -1,6 +1,7 @@
 /**
- * Determines which cluster records an earlier release can read (`core/ring/cluster-level.ts`). In the simulator the current code plays that
- * release, and would otherwise accept records that the release cannot read.
+ * Determines which cluster records an earlier release can read (`core/ring/cluster-level.ts`). The simulator uses the current code as a
+ * stand-in for that release, so without this filter it would accept records that the real release cannot read. A compatibility level is the
+ * version of the formats and protocols that a cluster uses.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -24,8 +25,8 @@ interface SentRecord {
 }
 
 /**
- * Whether a release that speaks up to `level` can read the frame. Throws if that release would misread the frame: nodes may send
- * such a frame only once every member speaks a later level.
+ * Whether a release that supports compatibility levels up to `level` can read the frame. Throws if that release would silently misread the
+ * frame: nodes may send such a frame only once every member supports a later level.
  */
 export function canReadEarlier(frame: Uint8Array, level: number): boolean {
   const isRequest = frame[1] === recordKinds.request;

@@ -6,9 +6,9 @@ export interface LinkConditions {
   readonly delayMicrosMax: number;
   readonly lossPerMillion: number;
   readonly duplicatePerMillion: number;
-  /** Frames that may overtake others or be overtaken, by up to ten times the delay. */
+  /** The share of frames that are delivered out of order, late by up to ten times the delay. */
   readonly reorderPerMillion: number;
-  /** Sends that the transport refuses as if its queue were full. */
+  /** The share of sends that the transport refuses as if its queue were full. */
   readonly refusePerMillion: number;
 }
 

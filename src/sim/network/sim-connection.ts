@@ -1,5 +1,5 @@
 /**
- * One simulated TCP connection between incarnations of two nodes.
+ * One simulated TCP connection between two nodes, tied to one incarnation (process run, "life") of each.
  *
  * Each end learns separately that the connection is open or closed. In between it may send frames that never arrive. Before the connection
  * opens, each end checks and stores the incarnation of the other end, as `platform/network/handshake.ts` does. If storing it takes time on
@@ -30,7 +30,7 @@ export interface ConnectionNetwork {
   /** Reports a frame to the narrator and the trace. */
   tellFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void;
   frameCut(connection: SimConnection): void;
-  /** Both ends of a connection are closed. */
+  /** Called once both ends of a connection are closed. */
   forget(connection: SimConnection): void;
 }
 
@@ -69,7 +69,7 @@ export interface ConnectionEnd {
   held: Uint8Array[];
 }
 
-/** A reordered frame is up to this many delays late. */
+/** A reordered frame is late by up to this multiple of its normal delay. */
 const reorderDelaysMax = 10;
 
 export class SimConnection {
@@ -160,8 +160,8 @@ export class SimConnection {
   #open(backMicros: number): void {
     const [dialer, acceptor] = this.ends;
     const { scheduler } = this.#network;
-    // Set before the acceptor is told, because it may send at once. Its frames must not arrive before the
-    // dialer knows.
+    // Set before the acceptor is notified, because the acceptor may send at once, and its frames must not arrive before the dialer's end is
+    // open.
     dialer.opensAtMicros = scheduler.nowMicros + backMicros;
     const isOpen = this.#isPossible(dialer) && acceptor.transport.accept(this, acceptor, dialer.transport);
     if (!isOpen) return this.#fail();
@@ -176,7 +176,7 @@ export class SimConnection {
     return !this.#hasFailed && !this.#network.isPairBlocked(this) && end.transport.isListening;
   }
 
-  /** Whether the next frame, and the connection with it, breaks off halfway. The sender does not notice. */
+  /** If set, the connection is reset halfway through the next frame. The sender's `send` still succeeds. */
   set cutsNextFrame(cuts: boolean) {
     this.#cutsNextFrame = cuts;
   }
@@ -278,9 +278,7 @@ export class SimConnection {
     this.#giveUp();
   }
 
-  /**
-   * Closes a failed handshake after the acceptor, unlike the dialer, believed that the connection was open.
-   */
+  /** Aborts a handshake that failed after the acceptor's end had opened, but before the dialer's end did. */
   #close(): void {
     this.close(this.ends[1], 'the handshake failed');
     this.#giveUp();

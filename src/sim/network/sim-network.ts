@@ -22,7 +22,7 @@ import type { ProcessScope } from '../kernel/process-scope.ts';
 const silenceMicros = { min: 1_000_000, max: 6_000_000 };
 /** The connections of a dead process are reset within this time. */
 const resetMicrosMax = 2_000;
-/** A machine that has come back resets old connections within this time. */
+/** A restarted machine resets the connections of its previous process within this time. */
 const staleResetMicrosMax = 500_000;
 
 export class SimNetwork implements ConnectionNetwork, TransportNetwork {
@@ -35,7 +35,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   framesCut = 0;
   readonly narrator: Narrator | undefined;
   readonly traceLog: TraceLog | undefined;
-  /** Called before each frame is taken. It may crash the sender, and the frame is then lost. */
+  /** Called before each frame is sent. It may crash the sender, and the frame is then lost. */
   beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
   /** The nodes to which a new incarnation connects. */
   members: readonly NodeId[];
@@ -67,7 +67,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     readonly admission?: Admission;
     /** All other members by default. */
     readonly peers?: readonly NodeId[];
-    /** The cluster record that names the peers; the first by default. */
+    /** The cluster record that names the peers; by default the cluster's initial record. */
     readonly record?: SimTransport['record'];
     /** The latest compatibility level that this incarnation supports; by default the latest level of this release. */
     readonly speaks?: number | undefined;
@@ -112,7 +112,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return this.#linkConditions.get(linkName(from, to)) ?? this.conditions;
   }
 
-  /** Blocks one direction. Its connections are closed after a silence. */
+  /** Blocks one direction. The affected connections time out if the block lasts. */
   block(from: NodeId, to: NodeId, manner: Blocked = 'drop'): void {
     this.#blocked.set(linkName(from, to), manner);
     for (const connection of this.#connections) {
@@ -214,7 +214,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return true;
   }
 
-  /** Both ends of a connection are closed. */
+  /** Called once both ends of a connection are closed. */
   forget(connection: SimConnection): void {
     this.#connections.delete(connection);
   }

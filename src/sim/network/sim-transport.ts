@@ -29,7 +29,7 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 export interface TransportNetwork {
   readonly scheduler: Scheduler;
   readonly random: SimRandom;
-  /** Called before each frame is taken. It may crash the sender, and the frame is then lost. */
+  /** Called before each frame is sent. It may crash the sender, and the frame is then lost. */
   beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
   /** Tries to connect to a peer; false if the peer doesn't answer. */
   dial(from: SimTransport, to: NodeId): boolean;
@@ -42,7 +42,7 @@ interface OpenPeer {
   readonly end: ConnectionEnd;
   readonly identity: PeerIdentity;
   readonly speaks: number;
-  /** Time of the last arrival; at first, the time of the opening. */
+  /** The time at which the last frame arrived, or the connection opened if none has arrived yet. */
   lastHeardMicros: number;
 }
 
@@ -129,7 +129,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return peer.connection.send(peer.end, tail === undefined ? frame : joined(frame, tail));
   }
 
-  /** In the simulation every frame travels alone. */
+  /** The simulation does not batch frames, so there is nothing to flush. */
   flushAfter(work: () => void): void {
     work();
   }
@@ -156,14 +156,14 @@ export class SimTransport implements Transport, ConnectedLife {
     return peer.speaks >= this.record.level;
   }
 
-  /** The cluster id of this node as a peer sees it; undefined without one. */
+  /** The cluster id that this node announces to a peer in the handshake; undefined if it has none yet. */
   offerTo(peer: ConnectedLife): ClusterOffer | undefined {
     const { cluster } = this.#admission;
     if (cluster?.id === undefined) return undefined;
     return { clusterId: cluster.id, disk: this.self.log.generation, hasMet: cluster.hasMet(peer.self) };
   }
 
-  /** Lets this node adopt the cluster id of a member. */
+  /** If this node has no cluster id yet, considers adopting the id that another member has announced. */
   consider(peer: ConnectedLife, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
     const { cluster } = this.#admission;
     if (offer === undefined || cluster === undefined || cluster.id !== undefined) return;
@@ -175,7 +175,9 @@ export class SimTransport implements Transport, ConnectedLife {
     }
   }
 
-  /** Whether a peer has the cluster id that it must have. Nodes of unknown clusters are refused later. */
+  /**
+   * Whether a peer announces the expected cluster id. Nodes of unknown clusters pass this check, and are refused later in the handshake.
+   */
   isOfCluster(peer: ConnectedLife): boolean {
     const region = this.#regionOf(peer);
     if (region === undefined && peer.record.founding !== this.record.founding) return true;
@@ -203,7 +205,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return this.#admission.remember(peer);
   }
 
-  /** A peer refuses this incarnation. */
+  /** Called when a peer has refused this incarnation. */
   refusedBy(peer: NodeId, refusal: LifeRefusal): void {
     this.scope.enter(() => {
       if (this.isListening) this.#admission.refusedBy(peer, refusal);
@@ -217,7 +219,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return strangerTerms(knownRegions(this.record), founding ?? 0);
   }
 
-  /** A peer refuses this node as a non-member. */
+  /** Called when a peer has refused this node because it does not know it as a member. */
   unknownTo(peer: NodeId, recordVersion: number): void {
     this.scope.enter(() => {
       if (this.isListening) this.#handler?.onUnknown(peer, recordVersion);

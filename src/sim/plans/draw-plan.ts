@@ -52,7 +52,8 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     logTailBytes: random.fork('tail').pick([0, 2_048, 8_192]),
     ...drawUpgrade(random.fork('upgrade')),
   };
-  // The guarantee for mixed writes needs fsynced writes, the latest compatibility level, and disks that are not rolled back.
+  // Add the mixed workload (plain writes and atomic updates on the same keys) only where its guarantee holds: with fsynced writes, the
+  // latest compatibility level, and no disk rollbacks.
   const mayMix = durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;
   return mayMix && random.fork('mixed keys').below(4) === 0 ? { ...plan, mixedKeys: 18 } : plan;
 }

@@ -7,20 +7,20 @@
 
 import type { SimRandom } from '../kernel/sim-random.ts';
 
-/** Facts on which the draws of a plan depend. */
+/** The inputs for deciding whether a plan enables a kind of fault. */
 interface Draw {
   readonly random: SimRandom;
-  /** True in every second run. */
+  /** A coin flip. */
   readonly on: () => boolean;
-  /** Like `on`, but false in the quarter of all runs without crashes: there hints alone must make all replicas equal. */
+  /** Like `on`, but always false in a quarter of the runs. Those runs have no crashes, so hints alone must make all replicas equal. */
   readonly crash: () => boolean;
-  /** The weaker durability levels give no guarantee after a failed fsync. */
+  /** Whether disk operations may fail. False at the weaker durability levels, which give no guarantee after a failed fsync. */
   readonly canFail: boolean;
-  /** Some disks may lose durable data. */
+  /** Whether the plan has frail nodes, whose disks may lose even fsynced data. */
   readonly isFrail: boolean;
 }
 
-/** In the order in which seeds draw them. A new kind draws from a stream of its own, so that known plans stay the same. */
+/** Listed in the order in which they are drawn. A new kind must use its own random stream, so that existing seeds keep their plans. */
 const kinds = {
   kills: ({ crash }) => crash(),
   powerLosses: ({ crash }) => crash(),

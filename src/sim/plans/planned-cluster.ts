@@ -35,7 +35,7 @@ export function plannedCluster(
   const members = Array.from({ length: plan.nodes }, (_, index) => plannedMember(plan, index + 1, letter));
   const clocks = world.random.fork(network === undefined ? 'clocks' : `clocks ${letter}`);
   const around = (max: number): number => clocks.between(-max, max);
-  // A cluster of an earlier release has keys before it has groups.
+  // In half of the runs with key groups, start at the first compatibility level, so that keys exist before groups are enabled.
   const isOlder = groups.length > 0 && world.random.fork('older').below(2) === 0;
   return new SimCluster(world, {
     members,

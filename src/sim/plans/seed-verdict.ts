@@ -1,4 +1,4 @@
-/** Runs one seed: draws its plan, plays its scenario, and returns the verdict. */
+/** Runs one seed: derives its plan (cluster, workload and faults), runs its scenario, and returns the verdict. */
 
 import { crc32 } from '../../core/crc32.ts';
 import { assert, errorMessageOf, isError } from '../../core/errors.ts';

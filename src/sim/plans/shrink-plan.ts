@@ -1,9 +1,10 @@
 /**
  * Finds a smaller plan that still violates a guarantee.
  *
- * The search is greedy. It tries one reduction after the other: a kind of fault off, fewer nodes, clients, operations or keys, a healthy
- * network. It keeps each reduction with which the run still fails, until none is left. A smaller plan draws other histories from the same
- * seed, so each is tried with several seeds. This is delta debugging (Zeller and Hildebrandt 2002) on a structure whose parts are known.
+ * The search is greedy. It tries one reduction at a time, such as disabling a kind of fault, using fewer nodes, clients, operations or
+ * keys, or making the network healthy. It keeps a reduction if the run still fails, and stops when no reduction does. A smaller plan
+ * produces a different history from the same seed, so each plan is tried with several seeds. This is delta debugging (Zeller and
+ * Hildebrandt 2002) on a structure whose parts are known.
  */
 
 import { defaultTiming } from '../../core/config.ts';
@@ -28,8 +29,8 @@ export interface ShrunkPlan {
 }
 
 /**
- * Shrinks until no reduction still fails, or `isOver` returns true. `failingSeed` runs a plan with some
- * seeds, beginning with the seed of the smallest failure so far, and returns a seed that fails, if any.
+ * Shrinks until every further reduction makes the failure disappear, or `isOver` returns true. `failingSeed` runs a plan with some seeds,
+ * beginning with the seed of the smallest failure so far, and returns a seed that fails, if any.
  */
 export async function shrinkPlan(options: {
   readonly plan: SwarmPlan;
@@ -78,7 +79,7 @@ export function reductionsOf(plan: SwarmPlan): Reduction[] {
 
 type Add = (what: string, change: Partial<SwarmPlan>) => void;
 
-/** Tries one kind of fault alone, then all but one. */
+/** Adds the reductions of faults: no faults, each kind alone, and each kind removed. */
 function addFaults(plan: SwarmPlan, add: Add): void {
   const on = faultKinds.filter((kind) => plan.faults[kind]);
   const only = (kinds: readonly FaultKind[]): FaultKinds => {

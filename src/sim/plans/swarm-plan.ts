@@ -21,7 +21,7 @@ export interface Workload {
   /** Puts with a value that expires, within `expiryMsMax`. */
   readonly expiryPerMillion: number;
   readonly expiryMsMax: number;
-  /** Writes that name the newest version their client has seen of the key. */
+  /** The share of writes that carry a causal context: the newest version of the key that their client has seen. */
   readonly contextPerMillion: number;
   /** Operations in a row without a pause of the client. */
   readonly burstMax: number;
@@ -41,10 +41,10 @@ export interface SwarmPlan {
   readonly quorumMode: NodeConfig['quorumMode'];
   readonly durability: Durability;
   readonly timing: Timing;
-  /** Without hints, anti-entropy alone must bring replicas the writes that they missed. */
+  /** Without hints, anti-entropy alone must repair the replicas that missed writes. */
   readonly hintedHandoff: boolean;
   readonly workload: Workload;
-  /** Keys that get mixed writes beside the scenario's own workload (`mixed-load.ts`): 0, or at least 2. */
+  /** The number of keys for the mixed workload (`mixed-load.ts`), which runs alongside the scenario's own workload: 0, or at least 2. */
   readonly mixedKeys: number;
   readonly conditions: LinkConditions;
   readonly disk: DiskLatency;
@@ -71,8 +71,8 @@ export interface SwarmPlan {
 }
 
 /**
- * Number of disks that may lose durable data while a cluster keeps all its guarantees. These nodes are fewer than a write quorum, enough
- * other nodes can still vouch for a read, and most nodes are not frail.
+ * The maximum number of frail nodes (whose disks may lose durable data) with which a cluster keeps all its guarantees. They must be fewer
+ * than a write quorum, be a minority of the N replicas, and leave R replicas that have lost no acknowledged write.
  */
 export function frailNodesMax({ n, r, w }: QuorumSettings): number {
   return Math.max(0, Math.min(w - 1, n - r, Math.floor((n - 1) / 2)));
@@ -95,7 +95,7 @@ export function isSloppy({ quorumMode, nodes, quorum }: SwarmPlan): boolean {
   return quorumMode === 'sloppy' && nodes > quorum.n;
 }
 
-/** The plan with R a majority, and with disks that keep acknowledged data. It stays sloppy or strict. */
+/** Adjusts a plan so that R is at least a majority and disks never lose acknowledged data. The quorum mode is unchanged. */
 export function withMajorityReads(plan: SwarmPlan): SwarmPlan {
   const { n } = plan.quorum;
   const majority = Math.ceil((n + 1) / 2);

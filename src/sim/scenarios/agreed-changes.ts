@@ -1,6 +1,6 @@
 /**
  * Scenario: atomic updates of a few keys through any node, mixed with plain writes, deletes and reads. Meanwhile nodes crash or lose their
- * disks, and clocks and networks fail as the seed's plan says.
+ * disks, and clocks and networks fail according to the seed's fault plan.
  *
  * Under a sloppy quorum, a plain write counts as taking effect later or never, and reads ask for a strict quorum. In half of the runs the
  * keys are moved into a key group during the run.
@@ -52,8 +52,8 @@ export const agreedChanges: Scenario = {
 };
 
 /**
- * The plan of a seed with majority reads, and with frail disks as far as quorums allow. The durability level stays as drawn, because
- * consensus versions are fsynced at every level.
+ * Adjusts the drawn plan: reads need a majority, and only as many disks may lose data as the quorums tolerate. The durability level stays
+ * as drawn, because Paxos state is fsynced at every level.
  */
 function withAgreedChanges(plan: SwarmPlan): SwarmPlan {
   const sound = withMajorityReads(plan);
@@ -76,7 +76,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const operations: ListOperation[] = [];
   const run = { world, cluster, plan, operations, history, homes: homesOf(world), isSloppy: isSloppy(plan) };
   const mixed = new MixedLoad(run);
-  // Keys are under consensus from the start, since plain writes before that would have weaker guarantees.
+  // Update each key through Paxos first, since plain writes to a key that Paxos has never updated have weaker guarantees.
   const first = new ListClient(run, random.fork('first changes'));
   for (let key = 0; key < keys; key++) await first.repeat(keyName(key), 'append');
   const work = (_: unknown, index: number): Promise<void> =>
@@ -222,7 +222,7 @@ export class ListClient {
       // If a part of the value is unavailable now, the read has no answer.
       if (list !== undefined) end({ dot: outcome.version.dot, list });
     }
-    // A delete whose tombstone was purged has no dot.
+    // Once its tombstone is purged, a deleted key has no version to record.
     else if (outcome.kind === 'missing') end(outcome.digest && { dot: outcome.digest.dot, list: [] });
   }
 
@@ -276,7 +276,7 @@ function decisionOn(
   return { change: { kind: 'keep' }, answer: list };
 }
 
-/** Whether a list is kept as a tree, in clusters that write trees. */
+/** Whether a list is stored as a B+tree, in clusters that support B+tree values. */
 function isLong(key: string): boolean {
   return /[13579]$|^long/.test(key);
 }

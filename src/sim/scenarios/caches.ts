@@ -1,6 +1,7 @@
 /**
  * Scenario: a cache is filled repeatedly while clients read some of its keys constantly. Nodes crash, are cut off and are upgraded, and
- * their networks and disks fail. One node is unreachable while the eviction cutoff rises.
+ * their networks and disks fail. One node is unreachable while the eviction cutoff (the timestamp up to which versions count as evicted)
+ * advances.
  *
  * After the last fault the cache is filled several more times. At the end all replicas must hold the same versions, within the size of the
  * cache. Keys in use must still exist, and no read may have returned an evicted key.
@@ -37,7 +38,7 @@ const prefix = 'key-';
 const bytesMax = 6_000;
 const usedKeys = ['key-used-1', 'key-used-2', 'key-used-3'];
 const valueBytes = 200;
-/** These keys fill the cache four times, so slowly that keys in use can be written again meanwhile. */
+/** Enough keys to fill the cache four times. They are written slowly, so that the cache can renew the keys in use meanwhile. */
 const laterKeys = 90;
 const writePauseMicros = second;
 const keysThatFill = 30;
@@ -176,7 +177,7 @@ class Reader {
   }
 }
 
-/** Records the eviction cutoffs that enough nodes know for every read quorum to include one of them. */
+/** Records each eviction cutoff once so many nodes know it that every read quorum includes one of them. */
 class CutWatch {
   isStopped = false;
   readonly cuts: AgreedCut[] = [];

@@ -1,10 +1,11 @@
 /**
- * Scenario: tombstones are purged, but deleted keys do not come back. Clients put, delete and let values expire while the tombstone floor
- * rises every few hundred milliseconds. Nodes crash and networks fail. One node is cut off for a hundred floor periods. It comes back with
- * its own disk or, if the quorum tolerates a lost disk, with a disk from an earlier incarnation.
+ * Scenario: tombstones are purged, but deleted keys do not come back. Clients put, delete and let values expire while the tombstone GC
+ * watermark (the "floor") advances every few hundred milliseconds. Nodes crash and networks fail. One node is cut off for a hundred of
+ * these periods. It comes back with its own disk or, if the quorum tolerates a lost disk, with a snapshot of its disk from an earlier
+ * incarnation.
  *
- * At the end all faults are undone, the floor passes the last write, every key is read, and the disks are searched for remains of deleted
- * keys. Earlier reads are checked too, unless the quorum is sloppy.
+ * At the end all faults are undone, the watermark passes the last write, every key is read, and the disks are searched for remains of
+ * deleted keys. Earlier reads are checked too, unless the quorum is sloppy.
  */
 
 import { clientLimits } from '../../frontends/client-limits.ts';
@@ -47,13 +48,13 @@ const rarePaths = [
 const onceKeys = Array.from({ length: 5 }, (_, index) => `once-${index}`);
 
 const floorMs = 300;
-/** Time for which one node is cut off, in floor periods. */
+/** How long one node is cut off, in multiples of `floorMs`. */
 const awayPeriods = 100;
 const forgottenWithinMicros = 60_000_000;
 
 export const deletesStayScenario: Scenario = { name: 'deletes-stay', rarePaths, planFrom: withFloors, play };
 
-/** The plan of a seed with deletes, a fast-rising tombstone floor, and at most one node whose disk is rolled back. */
+/** Adjusts the drawn plan: many deletes, a fast-advancing tombstone GC watermark, and no randomly injected loss of durable data. */
 export function withFloors(plan: SwarmPlan): SwarmPlan {
   const requestTimeoutMs = Math.min(plan.timing.requestTimeoutMs, 500);
   const { workload, faults } = plan;
@@ -76,7 +77,7 @@ export function withFloors(plan: SwarmPlan): SwarmPlan {
     },
     faults: {
       ...faults,
-      // Unreadable records are not rewritten either, and would stay on the disk.
+      // Compaction does not rewrite unreadable records, so they would stay on the disk.
       readErrors: false,
       clockSteps: false,
       clockStepsOfAll: false,
@@ -113,7 +114,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     broken: [
       ...deletesStay({ history: judged, readQuorumsMeet: readQuorumsMeet && !away.lostItsDisk }),
       ...acknowledgedWritesSurvive({ history: faulty, finalReads: judgedReads }),
-      // If only readers saw a version, it may be lost with the disk of a node.
+      // A version that was read but never acknowledged may be lost with a node's disk.
       ...(away.lostItsDisk ? [] : readsNeverGoBack({ history: judged, readQuorumsMeet })),
       ...replicasConverge({ copies: [], sums }),
       ...tombstonesGo({ nodes }),
@@ -187,7 +188,10 @@ class NodeAway {
     }
   }
 
-  /** Returns the disk from before the latest incarnation that peers know, because peers notice only such disks. */
+  /**
+   * Snapshots the disk and then restarts the node, so that the snapshot predates the latest incarnation that peers know. Peers rely on that
+   * to detect the rollback.
+   */
   async #snapshotOfAnEarlierLife(node: SimNode): Promise<DiskSnapshot> {
     const old = node.snapshotDisk();
     node.crash({ kind: 'powerLost', unsynced: 'lose' });
@@ -232,7 +236,7 @@ async function tombstonesOf(
       const page = await api?.local.keys({ limit: clientLimits.keysPageMax });
       const entries = page?.entries ?? [];
       const tombstones = entries.filter(({ digest }) => digest.tombstone);
-      // A value that expires after the floor reads as missing now, but is still here.
+      // A value that expired after the GC watermark reads as missing, but is legitimately still stored.
       const held = new Set(entries.map(({ key }) => decoder.decode(key)));
       await store?.compactNow();
       // A corrupt segment may have to stay as it is.
@@ -250,7 +254,7 @@ async function tombstonesOf(
   );
 }
 
-/** Whether a file has a record or a drop of a key: its name, with its length at the right place before it. */
+/** Whether a log file contains a record or a drop entry for the key. Looks for the key preceded, at the right offset, by its length. */
 function hasName(text: string, key: string): boolean {
   for (let at = text.indexOf(key); at >= 0; at = text.indexOf(key, at + 1)) {
     if (text.charCodeAt(at - 5) === key.length || text.charCodeAt(at - 1) === key.length) return true;

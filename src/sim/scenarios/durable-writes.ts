@@ -2,8 +2,8 @@
  * Scenario: no acknowledged write is lost. Clients write while nodes crash or all lose power, and the network fails. Then all faults are
  * undone, a quiet phase passes, and every guarantee is checked.
  *
- * After the quiet phase all nodes lose power once more, so the values that were read must be durable. A restart from the log alone follows,
- * so the index must match the disk.
+ * After the quiet phase all nodes lose power once more, to check that the values that were read are durable. They then restart from the log
+ * alone, without checkpoints, to check that the index matches the disk.
  *
  * A plan may weaken the guarantees, and the checks allow for exactly that: a power loss may destroy writes at a weaker durability level,
  * and quorums need not intersect while replicas lose data. After anti-entropy, all guarantees hold again.
@@ -92,7 +92,7 @@ const rarePaths: readonly string[] = [
   'store.compacted',
 ];
 
-/** Maximum startup time of a node: it may have to wait two seconds for its own clock. */
+/** Maximum startup time of a node: it may have to wait two seconds for its wall clock to pass the timestamps that it may have issued. */
 const startWithinMicros = 5_000_000;
 /** A silent connection is closed within six seconds, and dialled again within one more. */
 const readyWithinMicros = 10_000_000;
@@ -100,7 +100,7 @@ const readyWithinMicros = 10_000_000;
 const servedWithinMicros = 200_000;
 /** Correct clocks differ by less than half a second, but a member's readings of the other clocks may be some seconds old. */
 const timestampToleranceMicros = 3_000_000;
-/** A clock that is never set is ahead by less than this, and so are its timestamps. */
+/** A clock that is never stepped is ahead by less than this, and so are its timestamps. */
 const clocksAheadMsMax = 600;
 /**
  * Timers of a paused process are late by the length of the pause, and there may be several pauses in a row.
@@ -232,7 +232,7 @@ class DurableWrites {
     );
     injector.stop();
     watch.stop();
-    // Clients notice one paused node after the other.
+    // An impatient client may time out many times during one pause of a node, and leaves a request behind each time.
     const impatience = areImpatient ? { requestsOfClient: pauseMicrosMax / impatientMicrosMin } : {};
     const bounds = {
       clients: requestsAtOnceMax(workload) + 2 * this.#plan.mixedKeys,
@@ -249,7 +249,8 @@ class DurableWrites {
     const readQuorumsMeet = 2 * r > n;
     const holdersKeep = this.#frail.size === 0 && !powerTakesWrites(this.#plan);
     const registers = !isSloppy(this.#plan) && holdersKeep;
-    // A disk that lies or is rolled back loses its node's clock bound too, which the node notices only when it meets a peer.
+    // A disk that fakes fsyncs or is rolled back also loses the stored upper bound of its node's timestamps. The node notices that only
+    // when it meets a peer.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
     const forgetful: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#frail : new Set();
     return [
@@ -271,8 +272,8 @@ class DurableWrites {
 
   /**
    * Checks that writes succeed once the clocks are correct again, even if they were ahead before. The cluster adopts a future time as soon
-   * as two members have used or accepted it as a timestamp. So at most one node may refuse writes: the only node that remembers the latest
-   * time, after crashes or a jump of milliseconds.
+   * as two members have used or accepted it as a timestamp. So at most one node may refuse writes: after crashes, or a clock jump of
+   * milliseconds, it may be the only node that remembers the latest time.
    */
   async #writeByRightClocks(): Promise<void> {
     const { nodes } = this.#cluster;
@@ -327,7 +328,7 @@ class DurableWrites {
     const { faults, logTailBytes } = this.#plan;
     const frail = this.#cluster.nodes.filter(({ id }) => faults.readErrors || this.#frail.has(id));
     await readKeys(frail, keyNames(this.#plan.workload));
-    // Only a scrub reaches the keys of the mixed load, and the disk behind a log tail in memory.
+    // Only a scrub reads the keys of the mixed workload, and the on-disk copy of a log tail that is cached in memory.
     if (logTailBytes > 0 || this.#plan.mixedKeys > 0) await scrubAll(frail);
   }
 

@@ -2,7 +2,7 @@
  * Scenario: transactions that transfer amounts between keys of one key group, of several groups, and of no group
  * (`clients/group-transfers.ts`), under the faults of `agreed-changes`. `owners-move` runs the same transfers during membership changes.
  *
- * At the end all replicas must hold the same versions, and every tree must have all its pages and few unused pages.
+ * At the end all replicas must hold the same versions, and every B+tree must have all its pages and few unused pages.
  */
 
 import { homesOf } from '../clients/atomic-client.ts';

@@ -3,7 +3,7 @@
  * updates to their home region. Meanwhile nodes crash in both regions, the regions are partitioned, and one list moves to another home
  * region. The lists show whether each update took effect at most once, and whether its reply was correct.
  *
- * In a third of the runs `us` takes over the lists by a forced failover instead (`taken-home.ts`).
+ * In a third of the runs there is no planned move; instead the region `us` takes over the lists by a forced failover (`taken-home.ts`).
  */
 
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
@@ -43,8 +43,8 @@ const service = 'lists';
 export const homeRequests: Scenario = { name: 'home-requests', rarePaths, planFrom, play };
 
 /**
- * All nodes run this release. Clocks are never set hours ahead, since a list moves only after the clocks of its new home region have
- * reached its timestamps.
+ * All nodes run this release. Clocks are never set hours ahead, since a list can move only after the clocks of its new home region have
+ * caught up with the list's timestamps.
  */
 function planFrom(drawn: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withMajorityReads(drawn);
@@ -165,7 +165,7 @@ class DistantLists {
     );
   }
 
-  /** Sends an update to the region that its node considers the home region. One update in twenty goes to the wrong region on purpose. */
+  /** Sends an update to the key's home region, as the receiving node knows it. One update in twenty goes to the wrong region on purpose. */
   async #ask(
     api: NodeApi,
     request: ListRequest,
@@ -194,7 +194,7 @@ class DistantLists {
     return outcome;
   }
 
-  /** Each incarnation of a node answers other regions as soon as it serves clients. */
+  /** Registers the handler for forwarded updates on every serving node that lacks it, such as a node that has just restarted. */
   #serveAll(): void {
     for (const { api } of [...this.#stage.eu.nodes, ...this.#stage.us.nodes]) {
       if (api === undefined || this.#served.has(api)) continue;

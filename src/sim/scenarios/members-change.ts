@@ -9,7 +9,7 @@
  * too small to lose a member only grow.
  *
  * At the end no hint may be left, every record must be on its owners and nowhere else, no acknowledged write or delete may be missing, and
- * the tombstone floor must have passed the last write.
+ * the tombstone GC watermark must have passed the last write.
  */
 
 import type { Member } from '../../core/config.ts';
@@ -38,11 +38,9 @@ const rarePaths = [
 const changes = 2;
 /** More than one, so that several owners of a key may change at once. */
 const addedMax = 3;
-/**
- * Nodes look for stranded hints every ten seconds, and hand them over with pauses of up to the same length.
- */
+/** Nodes look every ten seconds for hints whose target is no longer an owner, and hand them over with pauses of up to ten seconds. */
 const drainWithinMicros = 60_000_000;
-/** By then a returning member has handed over everything, despite a crash in between. */
+/** Within this time a removed member that returns has handed over all its records, even if it crashes once. */
 const returnWithinMicros = 120_000_000;
 /** How long members are cut off after they were removed. */
 const cutOffMicrosMax = 20_000_000;
@@ -56,7 +54,10 @@ export const membersChange: Scenario = {
   play,
 };
 
-/** The plan of a seed with a fast-rising tombstone floor and the drawn quorums. Under `sloppy` a write may exist only as hints. */
+/**
+ * Adjusts the drawn plan for a fast-advancing tombstone GC watermark. The quorum mode stays, so under `sloppy` a write may exist only as
+ * hints.
+ */
 function withChangingMembers(plan: SwarmPlan): SwarmPlan {
   const withFastFloors = withFloors(plan);
   const { workload } = withFastFloors;
@@ -89,7 +90,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     faults += await letThingsFail();
   }
   troubles.push(...(await rest({ world, cluster, plan })));
-  // Earlier releases never await removed members.
+  // Finish the upgrade first: earlier releases do not wait for removed members to return and hand over their records.
   troubles.push(...(await cluster.whenUpgraded(startWithinMicros)));
   troubles.push(...(await removeCutOff({ world, cluster, plan, history, random: random.fork('cut off') })));
   troubles.push(...(await rest({ world, cluster, plan })));
@@ -142,7 +143,7 @@ async function changeMembers(
   return changed;
 }
 
-/** Partitions some members away, removes them, and lets them come back. Resolves to the problems. */
+/** Partitions some members away, removes them, and lets them come back. Resolves to a message for each problem. */
 async function removeCutOff(stage: StageWithClients): Promise<readonly string[]> {
   const { world, cluster, plan, history, random } = stage;
   const { network, nodes } = cluster;
@@ -156,7 +157,7 @@ async function removeCutOff(stage: StageWithClients): Promise<readonly string[]>
   // Membership changes need consensus among the owners, so a majority of them must remain.
   const owners = [...new Set(members.record.owners.flat())];
   if (2 * owners.filter((id) => stayingIds.includes(id)).length <= owners.length) return [];
-  // A new version of the record names the replaced disks, whose nodes have no vote until then.
+  // Force a new version of the cluster record. It registers replaced disks, whose nodes cannot vote until then.
   await members.wish(new Map(awayIds.map((id) => [id, { weight: 1 }])));
   network.partition(awayIds, stayingIds);
   const workload = { ...plan.workload, operationsPerClient: operationsWithoutOne };

@@ -1,6 +1,6 @@
 /**
- * Scenario: clients publish pub/sub messages through any node, in long pipelined runs, while nodes crash, stall and are cut off, and links
- * lose, duplicate and reorder frames. Every node has a subscriber for as long as it runs.
+ * Scenario: clients publish pub/sub messages through any node, in long pipelined batches ("runs"), while nodes crash, stall and are cut
+ * off, and links lose, duplicate and reorder frames. Every node has a subscriber for as long as it runs.
  *
  * No subscriber may receive a message twice, or the messages of one publisher out of order. Once all nodes are connected again, every
  * subscriber must receive all new messages.
@@ -26,7 +26,7 @@ const runsOfPublisher = 12;
 /** Longer than a node waits for a lost message, and longer than it takes to find its peers again. */
 const restMicros = 15_000_000;
 
-/** The messages of one subscriber: texts such as `2.5 17`, the run and the number of the message in it. */
+/** The messages that one subscriber received. The text `2.5 17` is message 17 of run 5 of publisher 2. */
 interface Heard {
   readonly node: string;
   readonly texts: string[];
@@ -80,7 +80,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   return { broken, operations: published, acknowledged: published, faults };
 }
 
-/** Subscribes at a node whenever it has started. */
+/** Subscribes at a node again after each of its restarts. */
 async function listenAlways(
   world: World,
   node: SimNode,

@@ -1,9 +1,9 @@
 /**
- * Mixed writes on a simulated cluster: plain writes (some at `w=1`), deletes, expiries, appends, failing conditions, transactions, Lua
- * scripts and reads on the same keys, half of them in a cache that renews and evicts.
+ * The mixed workload on a simulated cluster: plain writes (some at `w=1`), deletes, expiries, appends, failing conditions, transactions,
+ * Lua scripts and reads, all on the same keys. Half of the keys are in a cache, which evicts keys and renews (rewrites) those in use.
  *
- * `mixed-writes` runs this workload alone. Every other scenario runs it beside its own clients, on separate keys, if its plan has
- * `mixedKeys`. Only the replies that clients received are checked (`only-later-writes-win.ts`).
+ * The scenario `mixed-writes` runs this workload alone. Every other scenario runs it alongside its own clients, on separate keys, if its
+ * plan has `mixedKeys`. Only the replies that clients received are checked (`only-later-writes-win.ts`).
  */
 
 import type { NodeConfig } from '../../core/config.ts';
@@ -53,7 +53,7 @@ export class MixedLoad {
     this.keys = Array.from({ length: count }, (_, index) => keyName(index));
   }
 
-  /** Does a scenario's own work, with mixed writes beside it from the moment at which the cluster has the latest compatibility level. */
+  /** Runs a scenario's own `work`, and runs the mixed workload concurrently once the cluster has reached the latest compatibility level. */
   async beside(work: () => Promise<unknown>): Promise<void> {
     const { cluster } = this.#stage;
     const isLatest = (): boolean =>
@@ -141,7 +141,7 @@ function connect(
         value === undefined ? api.delete(request) : api.put({ ...request, value: encoder.encode(value) }),
       );
       if (kind === 'refused' || kind === 'not-sent') return 'refused';
-      // Nothing is guaranteed if the only holder may lose its disk.
+      // A write at `w=1` guarantees nothing if its only replica may lose its disk.
       return kind === 'stored' && !mayLoseDisk ? 'acknowledged' : 'unknown';
     },
     onOperation: (operation, request) => {

@@ -2,8 +2,8 @@
  * Scenario: mixed writes (`mixed-load.ts`) on many keys, some of them in key groups, while other clients contend for locks. Nodes crash or
  * lose their disks, and clocks and networks fail as the seed's plan says. Up to half of the nodes are cut off for seconds.
  *
- * At the end all faults are undone, and every key is read. A write may have lost only to a later write, and no lock may have had two
- * holders.
+ * At the end all faults are undone, and every key is read. A write may have been overwritten only by a later write, and no lock may have
+ * had two holders.
  */
 
 import { latestLevel } from '../../core/ring/cluster-level.ts';
@@ -42,7 +42,7 @@ function planFrom(drawn: SwarmPlan): SwarmPlan {
     drawn.frailNodes === 0 &&
     !faults.clockSteps &&
     !faults.clockStepsOfAll;
-  // Where clocks have no offsets, jumps would do nothing.
+  // If the plan allows no clock offset, jumps would have no effect, so make one clock lag instead.
   const clockLags = faults.clockJumps && drawn.clockOffsetMsMax === 0;
   return {
     ...drawn,
@@ -92,7 +92,8 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
 }
 
 /**
- * The guarantee needs the latest compatibility level. Half of the keys are written before the upgrade, in the formats of an earlier level.
+ * Completes the upgrade, since the checked guarantee needs the latest compatibility level. Half of the keys are written before the upgrade,
+ * in the formats of an earlier level.
  */
 async function upgrade({ cluster }: Stage, { client, keys }: MixedLoad): Promise<string[]> {
   const tagged = new TextEncoder().encode('{0}');

@@ -7,8 +7,8 @@
  * Some clients append to lists by atomic updates, and no update may be lost or duplicated. Other clients write a key that keeps siblings,
  * without any loss, or transfer amounts between the keys of a key group. In many runs the other keys are moved into a group during the run.
  *
- * At the end no membership change may be in progress, every record must be on its owners and nowhere else, and the tombstone floor must
- * have passed the last write. Each version of the cluster record must have had the same content on all nodes.
+ * At the end no membership change may be in progress, every record must be on its owners and nowhere else, and the tombstone GC watermark
+ * must have passed the last write. Each version of the cluster record must have had the same content on all nodes.
  */
 
 import type { NodeId, SharedSettings } from '../../core/config.ts';
@@ -60,7 +60,7 @@ const rarePaths = [
   'ownership.handed-over',
 ];
 
-/** Larger clusters grow by one node. */
+/** Clusters grow up to this size. A cluster that starts at or above it may still grow by one node. */
 const nodesMax = 6;
 const listKeys = ['list', 'long list'] as const;
 const listClients = 2;
@@ -81,7 +81,7 @@ const answerWithinMicros = 15_000_000;
 
 export const ownersMove: Scenario = { name: 'owners-move', rarePaths, planFrom: withMovingOwners, play };
 
-/** The plan of a seed with a fast-rising tombstone floor, and with the workload spread over the membership changes. */
+/** Adjusts the drawn plan: the tombstone GC watermark advances fast, and the workload is slowed down to span several membership changes. */
 function withMovingOwners(plan: SwarmPlan): SwarmPlan {
   const withFastFloors = withFloors(plan);
   const { operationsPerClient, burstMax, pauseMicrosMax } = withFastFloors.workload;
@@ -111,7 +111,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const isSloppy = plan.quorumMode === 'sloppy';
   const lists = { world, cluster, plan, operations: changes, history, homes: homesOf(world), isSloppy };
   const mixed = new MixedLoad(lists, { membersChange: true });
-  // The keys are under consensus from the start, since plain writes before that would have weaker guarantees.
+  // Update each key through Paxos first, since plain writes to a key that Paxos has never updated have weaker guarantees.
   for (const key of listKeys)
     await new ListClient(lists, world.random.fork('first change')).repeat(key, 'append');
   const transfers = new Transfers({ world, cluster, history, homes: homesOf(world) });
@@ -147,14 +147,15 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   cluster.failedStarts.length = 0;
   const faulty = [...history.operations];
   const troubles = await mover.finish();
-  // A member that was removed while it was down fails one start because of its own disk, before it is out of
-  // the cluster.
+  // A member that was removed while it was down fails to start once, because of its own disk, before it leaves the cluster. That is
+  // expected.
   cluster.failedStarts.length = 0;
-  // An undecided proposal for the cluster record may take effect only with the next change, which raises the compatibility level.
+  // A Paxos proposal for the cluster record that was left undecided may be completed by the next change, here the raise of the
+  // compatibility level. If the upgrade stalls for that reason, finish the membership change and wait again.
   if ((await cluster.whenUpgraded(endWithinMicros)).length > 0) {
     troubles.push(...(await mover.finish()), ...(await cluster.whenUpgraded(endWithinMicros)));
   }
-  // A proposal that was undecided when the last keys moved into their groups may take effect late, too.
+  // Likewise, the change that records that all keys have moved into their groups may complete an undecided proposal.
   const settingsOf = ({ api }: SimNode): Required<SharedSettings> | undefined => api?.members.settings;
   const areWhole = (): boolean =>
     cluster.nodes.every((node) => settingsOf(node)?.wholeGroups.length === settingsOf(node)?.groups.length);
@@ -191,7 +192,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** Makes no deletes: once its tombstone is purged, the key would no longer be under consensus. */
+/** Updates and reads the lists. Never deletes one: once the tombstone is purged, the key would no longer be governed by Paxos. */
 async function changeList(client: ListClient, mover: Mover, world: World): Promise<void> {
   const random = world.random.fork('list');
   const kinds = ['append', 'append', 'append', 'replace', 'read', 'read'] as const;
@@ -240,7 +241,8 @@ class Mover {
 
   async run(): Promise<void> {
     const watching = this.#watch();
-    // Until all nodes have compared their data, a node that dies permanently may be the only replica that vouches for a partition.
+    // Wait for the first anti-entropy round on all nodes. Until then, a node that dies permanently may be the only replica that is
+    // authoritative for a partition (known to have lost no acknowledged write).
     const founders = new Set<NodeId>();
     const haveMet = (): boolean => {
       for (const { id, store } of this.#cluster.nodes) if (store?.status().doubt === false) founders.add(id);
@@ -259,7 +261,7 @@ class Mover {
     this.isStopped = true;
   }
 
-  /** Waits until all membership changes have finished; resolves to the problems. */
+  /** Waits until all membership changes have finished; resolves to a message for each problem. */
   async finish(): Promise<string[]> {
     const isAtRest = (): boolean => {
       this.#look();
@@ -295,7 +297,7 @@ class Mover {
     return `a membership change did not finish: ${records.join('; ')}`;
   }
 
-  /** Removes members that are dead or never started, since they block the tombstone floors. */
+  /** Removes members that are dead or never started, since they keep the tombstone GC watermark from advancing. */
   async #removeMissing(): Promise<string | undefined> {
     const isMissing = ({ id }: ClusterMember): boolean => this.#cluster.nodes.every((node) => node.id !== id);
     const missing = this.#latest?.members.filter(isMissing) ?? [];
@@ -310,8 +312,8 @@ class Mover {
         await this.#answered(members.apply({ version: members.plan().version, acceptLoss: false }));
         break;
       } catch (error) {
-        // A paused member may not know yet that it was removed. An earlier staged change (`wish`) may take effect only now. And a node that
-        // has restarted with another release does not reply to earlier requests.
+        // Retry, because failures can be transient. A paused member may not know yet that it was removed. An earlier staged change (`wish`)
+        // may take effect only now. And a node that has restarted with another release does not reply to earlier requests.
         if (tries === 5) throw error;
         await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
       }
@@ -378,7 +380,7 @@ class Mover {
     this.broken.push({ guarantee: 'one-record-a-version', key: undefined, message });
   }
 
-  /** Whether a version of the record had this member. */
+  /** Whether any observed version of the cluster record listed this member. */
   #versionsKnow(id: NodeId): boolean {
     return [...this.#versions.values()].some((text) => text.includes(`"id":"${id}"`));
   }
@@ -450,7 +452,10 @@ class Mover {
     return member.id;
   }
 
-  /** A node dies permanently, if enough nodes are left. Another node may take over exactly its partitions. */
+  /**
+   * Takes a member out: it dies and is removed if the cluster can afford that, and otherwise leaves gracefully. In half of the cases a new
+   * node joins to take over exactly its partitions.
+   */
   async #replaceOrRemove(at: SimNode, id: NodeId): Promise<void> {
     const { nodes } = this.#cluster;
     const { n, r, w } = this.#plan.quorum;

@@ -6,8 +6,8 @@
  * continue there. The former home region first comes back on its old disks, and its nodes must exit. It then starts again empty, as a
  * follower.
  *
- * At the end all replicas in both regions must hold the same versions, the tombstone floor must have passed the last write, and the home
- * region must have every acknowledged write and delete. No surviving region may lose a write of its own clients, and writes that had
+ * At the end all replicas in both regions must hold the same versions, the tombstone GC watermark must have passed the last write, and the
+ * home region must have every acknowledged write and delete. No surviving region may lose a write of its own clients, and writes that had
  * reached both regions must survive the loss of one region. Unless the quorum is sloppy, reads in each region must be monotonic.
  */
 
@@ -46,14 +46,14 @@ const rarePaths = [
   'regions.reached',
 ];
 
-/** What is lost after the faults. */
+/** The possible disasters after the faults. Each run picks one entry. */
 const losses = ['follower', 'none', 'home', 'none', 'some disks', 'none', 'none', 'none'] as const;
 const equalWithinMicros = 60_000_000;
 const endedWithinMicros = 60_000_000;
 
 export const regions: Scenario = { name: 'regions', rarePaths, planFrom: withTwoRegions, play };
 
-/** The plan of a seed with a fast-rising tombstone floor, for two clusters of equal size. All nodes run this release. */
+/** Adjusts the drawn plan for two clusters of equal size, with a fast-advancing tombstone GC watermark. All nodes run this release. */
 function withTwoRegions(drawn: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withFloors(drawn);
   const { workload } = plan;

@@ -1,7 +1,8 @@
 /**
- * Waits until a cluster is quiescent ("at rest") after its faults: every node runs, sees the other nodes and vouches for its data, replicas
- * hold the same versions, and no hint, Paxos promise or dead page is left. In a plan with fast-rising tombstone floors, the floors must
- * also have passed the last write.
+ * Waits until a cluster is quiescent ("at rest") after its faults. Every node must be running, see all other nodes, and be authoritative
+ * for its partitions (known to lack no acknowledged write). Replicas must hold the same versions, and no hint, Paxos promise or unused
+ * B+tree page may be left. If the plan makes the tombstone GC watermarks ("floors") advance fast, they must also have passed the last
+ * write.
  */
 
 import { placementOfRecord } from '../../core/ring/cluster-record.ts';
@@ -16,12 +17,12 @@ const restWithinMicros = 120_000_000;
 /** Inspecting all Paxos promises and trees is as expensive as many events. */
 const lookEveryMicros = 200_000;
 
-/** Resolves to the reasons why the cluster is still busy after two minutes, and to failed starts. */
+/** Resolves to a list of problems: the reasons why the cluster is still busy after two minutes, and any failed starts. */
 export async function rest(stage: Stage): Promise<string[]> {
   const { world, cluster, plan } = stage;
   const failed = (): string[] => cluster.failedStarts.splice(0);
   if (!(await cluster.startAll(startWithinMicros))) return ['a node did not start', ...failed()];
-  // By then, writes that still waited for a replica at the last fault have left their hints.
+  // Wait until writes that were still waiting for a replica at the last fault have timed out and stored their hints.
   await world.sleep(4_000 * plan.timing.requestTimeoutMs);
   let lastTimestampMs = latestWallMs(cluster);
   const record = cluster.nodes[0]?.api?.members.record;

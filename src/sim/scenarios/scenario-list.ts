@@ -18,8 +18,8 @@ import { siblings } from './siblings.ts';
 import { smallDisks } from './small-disks.ts';
 
 /**
- * A seed goes through this list in order, and picks each scenario with a probability of 1/`oneIn`; it plays the first pick. Each draw has a
- * stream of its own, so that a new scenario changes only the seeds that play it.
+ * The list is tried in order: each scenario is picked with a probability of 1/`oneIn`, and the first one picked is run. Each draw uses its
+ * own random stream, so that adding a scenario changes only the seeds that pick it.
  */
 const choices: readonly { readonly scenario: Scenario; readonly oneIn: number; readonly stream: string }[] = [
   { scenario: homeRequests, oneIn: 24, stream: 'home requests' },

@@ -8,7 +8,10 @@ import type { OpenStore } from '../sim-node.ts';
 
 export interface Scenario {
   readonly name: string;
-  /** Counters that must be nonzero after about two hundred seeds. Otherwise the runs are too tame to prove anything. */
+  /**
+   * Coverage counters of rare code paths, which must be nonzero after about two hundred seeds. Otherwise the runs are too tame to prove
+   * anything.
+   */
   readonly rarePaths: readonly string[];
   /** Makes the plan of this scenario from the plan that a seed has drawn. */
   readonly planFrom: (drawn: SwarmPlan) => SwarmPlan;
@@ -24,7 +27,7 @@ export interface ScenarioRun {
   readonly history: History;
 }
 
-/** The findings of a run, and the amount of its work. */
+/** The violations that a run found, and the numbers of its operations and faults. */
 export interface ScenarioReport {
   readonly broken: readonly Violation[];
   readonly operations: number;

@@ -27,7 +27,7 @@ const stepsOfClient = 40;
 const stepPauseMicrosMax = 3_000_000;
 const changePauseMicros = { min: 100_000, max: 2_000_000 };
 const settledWithinMicros = 60_000_000;
-/** Larger clusters grow by one node. */
+/** Clusters grow up to this size. A cluster that starts at or above it may still grow by one node. */
 const nodesMax = 6;
 
 export const settingsChange: Scenario = {
@@ -151,7 +151,7 @@ class Operator {
     }
   }
 
-  /** Switches siblings on for the final check, and waits until all nodes know it. Resolves to the problems. */
+  /** Switches siblings on for the final check, and waits until all nodes know it. Resolves to a message for each problem. */
   async finish(): Promise<readonly string[]> {
     const isStill = (): boolean => {
       this.startJoined();

@@ -1,7 +1,7 @@
 /**
  * Scenario: concurrent writers of one key that keeps siblings (`clients/sibling-writers.ts`), while nodes crash, lose their disks or are
- * cut off, clocks jump by hours, and the tombstone floor rises. For comparison, other clients add to a set under a last-write-wins key, and
- * the lost additions are counted.
+ * cut off, clocks jump by hours, and the tombstone GC watermark advances. For comparison, other clients add to a set under a
+ * last-write-wins key, and the lost additions are counted.
  */
 
 import { SiblingWrites, type SiblingRun } from '../clients/sibling-writers.ts';
@@ -23,7 +23,10 @@ const stepsOfClient = 25;
 
 export const siblings: Scenario = { name: 'siblings', rarePaths, planFrom: withSiblings, play };
 
-/** The plan of a seed with a fast-rising tombstone floor, clocks that jump by hours, and disks that may be lost as far as quorums allow. */
+/**
+ * Adjusts the drawn plan: the tombstone GC watermark advances fast, clocks may jump by hours, and as many disks may lose data as the
+ * quorums tolerate.
+ */
 function withSiblings(plan: SwarmPlan): SwarmPlan {
   const floors = withFloors(plan);
   const frailNodes = Math.min(plan.frailNodes, frailNodesMax(floors.quorum));

@@ -79,20 +79,21 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   if (!(await cluster.startAll(startWithinMicros)))
     troubles.push('a node did not start', ...cluster.failedStarts);
   const stateOf = ({ store }: SimNode): string => `${store?.status().state}, doubt ${store?.status().doubt}`;
-  // A node whose disk was full from the start has not run anti-entropy yet, and so vouches for nothing.
+  // A node whose disk was full from the start has not run anti-entropy yet, so it is still in `doubt`: its "not found" does not count
+  // toward a read quorum.
   const isFree = (): boolean => cluster.nodes.every((node) => stateOf(node) === 'open, doubt false');
   if (!(await cluster.waitUntil(isFree, freeWithinMicros))) {
     const states = cluster.nodes.map((node) => `${node.id} is ${stateOf(node)}`);
     troubles.push(`after ${count} values and their deletes ${states.join(', ')}`);
   }
-  // `count` includes writes that faults kept from every disk, so it can exceed the capacity.
+  // `count` includes writes that reached no disk because of faults, so it can exceed the capacity.
   const capacity = (roomBytes * plan.nodes) / (plan.quorum.n * valueBytes);
   const fitted = Math.floor(Math.min(count, capacity));
   // The tombstones still take some space.
   const wanted = Math.floor(fitted / 3);
   const again = await writer.fill('again', wanted);
   if (again < wanted) troubles.push(`${again} values fit where ${fitted} did before`);
-  // Some disk may be full again, and a read may have to write its version back.
+  // Lift the limit, because a disk may be full again and a read may need to write its result back to other replicas.
   for (const { disk } of cluster.nodes) disk.capacityBytes = Number.POSITIVE_INFINITY;
   await cluster.waitUntil(isFree, freeWithinMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });

@@ -1,7 +1,7 @@
 /**
  * A forced failover: the region `us` takes over lists from `eu`, while `eu` is cut off but still running. Afterwards `us` must keep all
- * updates that it has executed. Clients of `eu` also write pairs of keys in transactions, and `us` must never have half of such a
- * transaction.
+ * updates that it has executed. Clients of `eu` also write pairs of keys in transactions, and `us` must never apply such a transaction to
+ * only one of its keys.
  */
 
 import type { ListOperation } from '../checkers/changes-form-one-line.ts';
@@ -24,7 +24,10 @@ export class TakenHome {
   readonly #stage: TwoRegions;
   readonly #random: SimRandom;
   readonly #client: SimClient;
-  /** The transactions on the pair. They pause just before the partition, since it could stop the replication of half a transaction. */
+  /**
+   * The ids of the transactions on the pair. Transactions pause just before the partition, which could otherwise strike when only one key
+   * of a transaction has been replicated.
+   */
   readonly #steps: number[] = [];
   #areStepsResting = false;
   #isTaken = false;
@@ -43,7 +46,7 @@ export class TakenHome {
       const [status] = api?.members.regions.status() ?? [];
       return status?.isWhole === true && status.up.length === us.nodes.length;
     };
-    // By then all nodes of `us` have told each other that they have no data yet.
+    // Wait until all nodes of `us` have told each other that they have no data yet.
     await this.#run.world.sleep(3_000_000);
     await us.waitUntil(() => eu.nodes.every(isFilled), filledWithinMicros);
   }

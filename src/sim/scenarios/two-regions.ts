@@ -48,7 +48,7 @@ export class TwoRegions {
     return [this.eu.nodes.map(({ id }) => id), this.us.nodes.map(({ id }) => id)];
   }
 
-  /** Starts both clusters, and makes the empty cluster a follower of the other cluster. Resolves to the problems. */
+  /** Starts both clusters, and makes the empty cluster a follower of the other cluster. Resolves to a message for each problem. */
   async meet(home = this.eu, follower = this.us): Promise<string[]> {
     const [world, { network }] = [this.#world, this.eu];
     const fromMs = this.random.between(10, 40);
@@ -74,8 +74,8 @@ export class TwoRegions {
   }
 
   /**
-   * Injects faults in both regions until the work is done; resolves to their number. `hasCuts`: the regions are also cut off from each
-   * other.
+   * Injects faults in both regions until the work is done, and resolves to the number of faults. With `hasCuts`, the regions are also
+   * partitioned from each other now and then.
    */
   async underFaults(
     work: () => Promise<unknown>,
@@ -115,7 +115,7 @@ export class TwoRegions {
     this.eu.network.rejoin(...this.#sides);
   }
 
-  /** Waits until both regions are quiescent; resolves to the problems. */
+  /** Waits until both regions are quiescent; resolves to a message for each problem. */
   async rest(): Promise<string[]> {
     const stage = { world: this.#world, plan: this.#plan };
     await this.eu.startAll(startWithinMicros);

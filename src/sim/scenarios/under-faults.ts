@@ -10,7 +10,7 @@ import type { SimCluster } from '../sim-cluster.ts';
 
 /** Maximum startup time of a node that has to wait for others. */
 export const startWithinMicros = 30_000_000;
-/** Time after the last fault within which starts on a failing disk have failed. */
+/** How long to wait after the last fault, so that any node that was starting on a failing disk has reported its failure. */
 export const mendMicros = 2_000_000;
 
 export interface Stage {
@@ -19,13 +19,13 @@ export interface Stage {
   readonly plan: SwarmPlan;
 }
 
-/** A stage with clients: their operations go to the history, and their choices come from `random`. */
+/** A `Stage` (the world, cluster and plan of a run) with clients, which record their operations in `history` and draw from `random`. */
 export interface StageWithClients extends Stage {
   readonly history: History;
   readonly random: SimRandom;
 }
 
-/** Injects faults until the work is done; resolves to their number. */
+/** Injects faults until the work is done; resolves to the number of faults. */
 export async function whileFaultsStrike(stage: Stage, work: () => Promise<unknown>): Promise<number> {
   const injector = new FaultInjector(stage);
   injector.start();

@@ -1,6 +1,6 @@
 /**
- * The story commands that are atomic updates: `add`, `cas` and `lock`. Each runs by consensus among the key's replicas, like a request of a
- * real client.
+ * The commands of stories (scripted failure scenarios) that are atomic updates: `add`, `cas` and `lock`. Each runs by consensus among the
+ * key's replicas, like a request of a real client.
  */
 
 import { StoreError } from '../../core/errors.ts';

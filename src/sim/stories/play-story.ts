@@ -1,5 +1,6 @@
 /**
- * Plays a golden story on a simulated cluster of real nodes and records the answer to every command.
+ * Plays a story (a scripted failure scenario whose file also holds the expected output) on a simulated cluster of real nodes and records
+ * the answer to every command.
  *
  * One story is one run from one seed, so the text is the same each time. Call it from a macrotask.
  */
@@ -10,7 +11,7 @@ import { answerCommand } from './story-commands.ts';
 import { parseStory, renderStory, storySeed } from './story-script.ts';
 
 export interface PlayedStory {
-  /** The story with its correct answers. */
+  /** The story's text, with the output that this run produced. */
   readonly text: string;
   readonly traceHash: string;
 }

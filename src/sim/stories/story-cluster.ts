@@ -1,6 +1,6 @@
 /**
- * The cluster of a golden story. The first command creates it, and later commands refer to its nodes by name. A second region may follow it
- * (core/ring/regions.ts).
+ * The cluster of a story (a scripted failure scenario). The first command creates it, and later commands refer to its nodes by name. A
+ * second region may be added as its follower (core/ring/regions.ts).
  */
 
 import { partitionsFor, type NodeId } from '../../core/config.ts';
@@ -20,7 +20,7 @@ const acquaintanceMicros = 2 * second;
 const partitionsPerNodeMin = 4;
 /** Travel time of a message to another region. */
 export const farMs = 40;
-/** Longest time to fill a new region. */
+/** Longest time for the initial replication to a new region. */
 const fillMicrosMax = 30 * second;
 
 /** The name of the first region, in stories with two regions. */
@@ -71,7 +71,7 @@ export class StoryCluster {
     this.#followerName = name;
     await this.start(follower.nodes);
     await meet(home, follower, [firstRegion, name]);
-    // Until the new region is filled, a key that is missing there may still exist.
+    // Wait for the initial replication: until then, a key that is missing in the new region may still exist.
     const isFilled = (): boolean =>
       follower.nodes.every(({ api }) => api?.antiEntropy().doubted === undefined && api?.readiness().ready);
     if (!(await home.waitUntil(isFilled, fillMicrosMax)))

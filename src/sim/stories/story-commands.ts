@@ -1,5 +1,6 @@
 /**
- * The commands of golden stories. Each takes its words and returns the lines that a reader sees.
+ * The commands of stories (scripted failure scenarios, tested against their recorded output). Each command takes its arguments and returns
+ * its output lines.
  *
  * Answers show facts that a client or an operator could see, but no durations and no order of messages. So a story's output changes only if
  * the behaviour does.
@@ -60,7 +61,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     const quorumMode = rest.includes('strict') ? 'strict' : 'sloppy';
     await cluster.create({ nodes: count, ...quorum, quorumMode });
   },
-  /** `region us`: an equal number of nodes far away follows the cluster, whose region is called `eu` from now on. */
+  /** `region us`: adds a distant follower region with the same number of nodes. The first region is called `eu` from then on. */
   region: (cluster, [name = '']) => {
     if (!/^[a-z]{1,8}$/.test(name) || name === firstRegion || name === 'n') {
       throw new StoreError('BAD_REQUEST', `${name} is not a valid region name; use a name like us`);
@@ -247,9 +248,8 @@ async function heldBy(node: SimNode, key: string): Promise<string> {
 }
 
 /**
- * The answer of a node to a client, or a line with the reason why there is none: the node died first, or is
- * paused. The client of a paused node gives up. The node notices that as soon as it continues, and drops the
- * request.
+ * The answer of a node to a client, or a line that says why there is none: the node died first, or is paused. If the node is paused, the
+ * client times out and the request is never executed.
  */
 function answerOf(
   cluster: StoryCluster,

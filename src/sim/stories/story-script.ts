@@ -1,5 +1,6 @@
 /**
- * The text of a golden story: prose, commands, and the recorded answer to each command.
+ * The file format of a story (a scripted failure scenario, used as a golden test): prose, commands, and the recorded output of each
+ * command.
  *
  *   # Why this happens.        prose; empty lines are kept too
  *   put n1 cart/1 apples       a command
@@ -17,7 +18,7 @@ export interface StoryLine {
   readonly text: string;
 }
 
-/** Golden stories are told with this seed. */
+/** The seed with which the expected output of stories is recorded. */
 export const storySeed = 7;
 
 const indent = '    ';
@@ -87,7 +88,7 @@ export function wordsOf(command: string): string[] {
     try {
       return String(JSON.parse(word));
     } catch {
-      // A single quotation mark stands for itself.
+      // Not a valid JSON string, so the quotation mark is taken literally.
       return word;
     }
   });
