@@ -1,9 +1,9 @@
 /**
  * Tombstone garbage collection: decides which versions the replicas of a partition may drop.
  *
- * Below the tombstone floor, all replicas durably hold the same versions, and no node can bring another version
- * (docs/decisions/0012-deletes-need-no-timer.md). So a tombstone below the floor is no longer needed: each replica may drop it at
- * any time, and from then on refuses versions from below the floor.
+ * The tombstone floor is a timestamp up to which all replicas durably hold the same versions, and no node can deliver another version
+ * (docs/decisions/0012-deletes-need-no-timer.md). So a tombstone below the floor is no longer needed: each replica may drop it at any
+ * time, and from then on refuses versions older than the floor.
  *
  * Expiry is compared with the floor, not with a wall clock, so all replicas drop the same versions.
  */

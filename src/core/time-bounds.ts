@@ -1,9 +1,9 @@
 /**
  * The time bounds by which atomic updates set and check expiries, so that a lease has one holder despite clock skew.
  *
- * A TTL counts from a time that a majority of the clocks has not yet passed. A value has expired once a majority has passed
- * its expiry. Both majorities share a clock, and on that clock the whole TTL has elapsed. This is the interval of Spanner's
- * TrueTime (Corbett et al. 2012), with the median of the cluster's clocks in the place of true time.
+ * A TTL counts from a time that a majority of the nodes' clocks has not yet passed. A value has expired once a majority of the clocks
+ * has passed its expiry. The two majorities have a clock in common, and on that clock the whole TTL has elapsed. This is the interval
+ * of Spanner's TrueTime (Corbett et al. 2012), with the median of the cluster's clocks in place of true time.
  *
  * Plain reads and writes use the clock of their node. `replica/peers/majority-clock.ts` collects the readings.
  */
@@ -22,13 +22,13 @@ export interface TimeBounds {
   readonly skewMsMax: number;
 }
 
-/** The range in which one clock lies now. A reading from another node is as wide as its round trip. */
+/** Bounds on the current time of one clock. For another node's clock, they are one network round trip apart. */
 export interface ClockReading {
   readonly leastMs: number;
   readonly mostMs: number;
 }
 
-/** The bounds implied by readings from some of the `clocks` clocks. A bound is infinite if there are too few readings for it. */
+/** Computes the bounds from `readings`, in a cluster with `clocks` clocks. The bounds are infinite without a majority of readings. */
 export function majorityBounds(readings: readonly ClockReading[], clocks: number): ClockReading {
   const majority = Math.floor(clocks / 2) + 1;
   if (readings.length < majority) return { leastMs: -Infinity, mostMs: Infinity };
@@ -57,8 +57,8 @@ export function remainingTtlMs(expiresAtMs: number, { nowMs, latestMs }: TimeBou
 }
 
 /**
- * Whether a majority of the clocks has passed a time. Throws `NOT_READY` if that is unconfirmed although this node passed the
- * time more than the maximum skew ago: an update would build on a value that reads no longer return.
+ * Whether a majority of the clocks has passed `atMs`. Throws `NOT_READY` if no majority confirms it, although the local clock is past
+ * `atMs` by more than the maximum skew: an update would otherwise build on a value that reads already treat as expired.
  */
 export function hasPassed(atMs: number, { nowMs, earliestMs, skewMsMax }: TimeBounds): boolean {
   if (atMs <= earliestMs) return true;

@@ -1,9 +1,9 @@
 /**
  * Many timers with the same delay, served by a single Node timer.
  *
- * Timers of equal delay fall due in the order in which they start, so a ring buffer holds them. Nearly all are cancelled long before their
- * time; starting and cancelling one here costs a quarter of a Node timer of its own. A slot is cleared when its timer fires or is
- * cancelled, so the garbage collector can free the callback.
+ * Timers of equal delay fall due in the order in which they start, so a ring buffer holds them. Nearly all are cancelled long before
+ * they are due, and starting and cancelling a timer here costs a quarter as much as with `setTimeout`. A slot is cleared when its
+ * timer fires or is cancelled, so the garbage collector can free the callback.
  */
 
 interface Entry {

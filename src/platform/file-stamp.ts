@@ -18,8 +18,8 @@ export function stampOf(paths: readonly string[]): string {
 }
 
 /**
- * Whether a file was replaced outside a container that has mounted only this file. The container then keeps the former content,
- * although the path still works.
+ * Whether a file that is bind-mounted into a container on its own was replaced on the host. The path then still works in the
+ * container, but shows the old content.
  */
 export function isReplacedOutside(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.nlink === 0;

@@ -19,7 +19,10 @@ export const networkLimits = {
   /** Backoff between attempts to reach a peer. The maximum is short enough to find a restarted node soon. */
   reconnectDelayMsMin: 50,
   reconnectDelayMsMax: 2_000,
-  /** Interval at which a node asks each disconnected peer that should dial it whether it has been removed from the cluster. */
+  /**
+   * Interval at which a node dials disconnected peers that normally dial it, to find out whether it has been removed from the
+   * cluster.
+   */
   knockEveryMs: 5_000,
   /** After a connection that lasted this long, the backoff resets to its minimum. */
   connectionStableAfterMs: 5_000,
@@ -54,8 +57,8 @@ export const networkLimits = {
   /** Interval at which the holder of a data directory rewrites its lock file. Writing 200 bytes is cheap. */
   lockTouchMs: 3_000,
   /**
-   * A holder in another container or on another machine counts as dead if its lock file stays unchanged for this long: five
-   * missed rewrites. After a crash, a restart in a new container waits for it.
+   * A lock holder in another container or on another machine counts as dead if its lock file stays unchanged for this long: five
+   * missed rewrites. After a crash, a node that restarts in a new container has to wait this long.
    */
   lockStaleAfterMs: 15_000,
   /** Interval between checks of a lock file that may be stale. */
@@ -64,7 +67,10 @@ export const networkLimits = {
   removalPieceBytes: mebibyte,
   /** Pause between two such pieces: 64 MiB take 0.2 s. */
   removalRestMs: 2,
-  /** Writes up to this size go straight to the page cache, which is faster than using another thread. Only fsyncs have to wait. */
+  /**
+   * Writes up to this size are synchronous: copying them to the page cache is faster than a thread pool call. Fsyncs stay
+   * asynchronous.
+   */
   synchronousWriteBytesMax: 256 * kibibyte,
   /** Length of the pieces in which a copy for a backup is sent. The node serves other requests in between. */
   copyPieceBytes: 4 * mebibyte,

@@ -14,7 +14,7 @@ import type { CancelTimer, Clock } from '../ports/clock.ts';
 /** Sampling interval of the monitor; the delays that it reports include this interval. Each sample wakes an idle node. */
 const sampleEveryMs = 50;
 const windowMs = 1_000;
-/** A file system that takes longer to respond is left out, for example if its server is gone. */
+/** Timeout for `statfs`. If the file system takes longer, for example because its server is down, the disk metrics are omitted. */
 const diskAnswersWithinMs = 1_000;
 
 type Disk = ProcessFigures['disk'];

@@ -10,7 +10,10 @@ import { DelayQueue } from './delay-queue.ts';
 
 /** Longest delay of Node's timers. */
 const nodeDelayMsMax = 2 ** 31 - 1;
-/** Delays up to this length are rounded up to whole milliseconds. Each distinct delay keeps a queue permanently. */
+/**
+ * Delays up to this length are rounded up to whole milliseconds and use a `DelayQueue`. The limit bounds the number of queues, which
+ * are never freed.
+ */
 const queuedDelayMsMax = 4_096;
 
 export class SystemClock implements Clock {

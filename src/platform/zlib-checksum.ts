@@ -6,7 +6,10 @@
 import { crc32 as nativeCrc32 } from 'node:zlib';
 import { crc32, type Checksum } from '../core/crc32.ts';
 
-/** Measured: both take equally long at about 300 bytes. A view and its garbage collection cost a little more. */
+/**
+ * Up to this size the TypeScript CRC is used. The two are equally fast at about 300 bytes (measured), not counting the array view
+ * that zlib needs.
+ */
 const plainBytesMax = 256;
 
 export const zlibChecksum: Checksum = (bytes, seed = 0, start = 0, end = bytes.length) => {

@@ -5,7 +5,10 @@
  * `limits.peerPieceBytes`. Frames may get lost, and the simulator also duplicates and reorders them.
  *
  * The transport keeps one connection per peer and reconnects automatically, with jittered backoff. It reports a peer as connected
- * after the handshake, which compares the cluster's name, id and founding placement, and the incarnations of both ends.
+ * after the handshake, which compares the cluster's name, id and initial placement table, and checks the incarnations of both ends.
+ *
+ * A life is one run of a node's process, identified by an incarnation number and a random nonce. The cluster record is the cluster's
+ * configuration (members, partition owners and settings), chosen by consensus.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -19,8 +22,8 @@ import type { ClusterRecord, RecordHead } from '../core/ring/cluster-record.ts';
 export interface PeerIdentity extends NodeLife {
   readonly id: NodeId;
   /**
-   * The identity of the peer's cluster, if the peer has joined another region and the record here doesn't
-   * name it yet.
+   * The fingerprint of the peer's cluster (`ClusterRecord.founding`). Set only if the peer is a new member of another region, and the
+   * local cluster record doesn't list it yet.
    */
   readonly founding?: number;
 }
@@ -30,7 +33,7 @@ export interface Introduction extends PeerIdentity, LoggedLife {}
 
 /** Refuses an incarnation, because another known incarnation of the same node is at least as new, or had a longer log. */
 export interface LifeRefusal {
-  /** `ID_IN_USE`: the known incarnation is connected to the refusing node, which has heard it recently. */
+  /** `ID_IN_USE`: the known incarnation is still connected to the refusing node, and was heard from recently. */
   readonly code: 'ROLLED_BACK' | 'ID_IN_USE';
   readonly known: NodeLife;
 }
@@ -40,18 +43,19 @@ export interface ClusterOffer {
   readonly clusterId: string;
   /** The generation of the peer's disk. */
   readonly disk: string;
-  /** Whether the peer has said that it remembers the disk of the node that gets the offer. */
+  /** Whether the peer says that it has seen the receiving node before, with its current disk. */
   readonly hasMet: boolean;
 }
 
 /** The cluster id of this node. Both ends compare ids before anything else. */
 export interface ClusterAdmission {
   readonly id: string | undefined;
-  /** Whether this node remembers the peer with this disk. */
+  /** Whether this node has seen the peer before, with the same disk generation. */
   hasMet(peer: Introduction): boolean;
   /**
-   * A member has shown its id, on a connection that it dialled (`inbound`) or that this node dialled. Returns true if this node
-   * had no id and adopts the offered id. The transport must then close its connections, which were made without an id.
+   * Called when a member presents its cluster id, on a connection that the member dialled (`inbound`) or that this node dialled.
+   * Returns true if this node had no id and adopts the offered id. The transport must then close its connections, which were made
+   * without an id.
    */
   consider(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean;
 }
@@ -101,7 +105,7 @@ export interface PeerPlace {
   readonly id: NodeId;
   /** `host:port` */
   readonly address: string;
-  /** The identity of the peer's cluster if it differs from this node's, see `ClusterRecord.founding`. */
+  /** The fingerprint of the peer's cluster (`ClusterRecord.founding`), if the peer belongs to another region. */
   readonly founding?: number;
 }
 

@@ -1,9 +1,9 @@
 /**
  * The anti-entropy RPCs, by which replicas find and fetch differing versions.
  *
- * The node under repair sends all the requests. It compares sums, lists the versions in ranges that differ, and fetches the
- * missing versions. The peer's data stays unchanged, except after `compare-now`, which asks the peer to repair itself.
- * `limits.tree…` bound requests and replies, and the codecs below check these limits.
+ * The node under repair sends all the requests. It compares sums (Merkle hashes of token ranges), lists the versions in ranges that
+ * differ, and fetches the missing versions. The peer's data stays unchanged, except after `compare-now`, which asks the peer to
+ * repair itself. The limits whose names begin with `tree` bound requests and replies, and the codecs below enforce them.
  */
 
 import { wallMsMax, type HlcTime } from '../core/hybrid-logical-clock.ts';
@@ -29,14 +29,14 @@ import {
 } from '../core/fields.ts';
 
 /**
- * Whether a replica vouches for a partition.
+ * Whether a replica is authoritative for ("vouches for") a partition.
  * - `yes`: it holds everything that it ever acknowledged.
  * - `fresh`: it started on an empty disk, and no peer had known it before.
  * - `no`: it lacks data, and is fetching it.
  */
 export type Vouched = 'yes' | 'fresh' | 'no';
 
-/** A partition and the sender's tombstone floor for it; 0 means none. */
+/** A partition and the sender's tombstone floor (GC watermark) for it; 0 means none. */
 export interface PartitionFloor {
   readonly partition: number;
   readonly floorMs: number;
@@ -72,7 +72,7 @@ export type HealingRequest =
       /** Disjoint and ascending. */
       readonly ranges: readonly TokenRange[];
     }
-  /** Like `list-versions`, for a listing by prefix. From `levelFor.keyFilters` on, like `list-branches`. */
+  /** Like `list-versions`, for a listing by prefix. This request and `list-branches` need compatibility level `levelFor.keyFilters`. */
   | {
       readonly kind: 'list-filtered';
       readonly timeoutMs: number;
@@ -80,7 +80,7 @@ export type HealingRequest =
       /** Disjoint and ascending. */
       readonly ranges: readonly TokenRange[];
     }
-  /** Asks for the branches that have keys at a wall time. */
+  /** Asks for the first key segments (branches) that have unexpired keys at wall time `atMs`. */
   | { readonly kind: 'list-branches'; readonly timeoutMs: number; readonly atMs: number }
   | { readonly kind: 'fetch-range'; readonly timeoutMs: number; readonly range: TokenRange }
   | {
@@ -90,8 +90,7 @@ export type HealingRequest =
       readonly tokens: readonly Token[];
     }
   /**
-   * Asks the receiver to repair itself from the sender now. Repeated with the same session, it asks for the
-   * progress.
+   * Asks the receiver to repair itself from the sender now. Repeating the request with the same `session` polls its progress.
    */
   | {
       readonly kind: 'compare-now';

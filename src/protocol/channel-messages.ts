@@ -1,13 +1,13 @@
 /**
- * The pub/sub RPCs: forwarding published messages, and counting subscribers. They belong to no epoch, so
- * their header has epoch 0. They are only sent to nodes whose condition says `takesMessages`.
+ * The pub/sub RPCs: forwarding published messages, and counting subscribers. They are valid in every configuration epoch, so their
+ * header has epoch 0. They are sent only to nodes that report `takesMessages` in their heartbeat replies.
  *
  *   32 publish        u32 stream · u32 number · u8 1 if sharded, 3 for nodes · u16 length of the channel · channel · content
  *   33 subscriptions  u32 timeout ms · JSON: {"of":"channels","names":["news"]}
  *  160 published      u32 deliveries
  *  161 subscriptions  JSON: {"counts":[["news",2]]}
  *
- * In JSON each character of a name is a byte.
+ * In the JSON, each character of a channel name represents one byte.
  */
 
 import { limits } from '../core/limits.ts';
@@ -49,7 +49,7 @@ export interface SubscriptionsRequest {
   readonly kind: 'subscriptions';
   readonly timeoutMs: number;
   readonly of: SubscriptionKind;
-  /** The names to count, even without subscribers; all existing ones by default. */
+  /** The names whose subscribers to count, including names that have none. Default: all names with subscribers. */
   readonly names?: readonly string[] | undefined;
   /** A pattern that the names must match. */
   readonly matching?: string | undefined;

@@ -1,8 +1,9 @@
 /**
- * The RPCs that raise tombstone floors.
+ * The RPCs that raise tombstone floors. The tombstone floor is the garbage collection watermark: tombstones with timestamps up to it
+ * may be purged.
  *
- * The leader of some partitions asks every member for its closed timestamp, and compares the replicas up to the lowest of these
- * (`partition-sums` in anti-entropy-messages.ts). Then it sends the new floors to all members.
+ * The leader of some partitions asks every member for its closed timestamp, and checks that the replicas hold the same versions up to
+ * the lowest of these timestamps (`partition-sums` in anti-entropy-messages.ts). Then it sends the new floors to all members.
  */
 
 import type { NodeId } from '../core/config.ts';

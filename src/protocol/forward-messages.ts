@@ -1,6 +1,6 @@
 /**
- * RPCs that forward a client's request to the home region of its keys (replica/regions/home-requests.ts). They belong to
- * no epoch, and are exchanged only by regions that know each other.
+ * RPCs that forward a client's request to the home region of its keys (replica/regions/home-requests.ts). They are valid in every
+ * configuration epoch, and are exchanged only between linked regions.
  *
  *   48 forward      u32 timeout ms · u32 number · u8 length of the service · service · content
  *   49 forward-end  u32 number

@@ -28,11 +28,10 @@ export interface Arrival {
 export interface TracedCopy {
   readonly digest: VersionDigest;
   readonly valueBytes: number;
-  /** Undefined if forgotten: the version was on disk at the start, or came long ago. */
+  /** Undefined if unknown: the version was already on disk when the node started, or arrived long ago. */
   readonly arrival: Arrival | undefined;
   /**
-   * The siblings that the copy joins; empty if the key keeps none. The checksum of a sibling covers its
-   * value.
+   * The siblings that this copy contains; empty if the key keeps none. The checksum of a sibling covers its value.
    */
   readonly siblings: readonly Omit<TracedCopy, 'siblings'>[];
 }
@@ -120,7 +119,7 @@ const hints = items(
   limits.membersMax,
 );
 
-/** Flags (1 vouches, 2 holds a copy), the failure, the copy if there is one, and the hints. */
+/** Layout: flags (1: `vouches`, 2: a copy follows), the failure, the copy if there is one, and the hints. */
 export const keyTraceReply: MessageForm<KeyTraceReply> = {
   kind: 'key-trace',
   number: 149,

@@ -2,8 +2,8 @@
  * Internode messages as bytes, version 1, big-endian. The transport adds the frame length.
  *
  *   0  u8   protocol version, 1
- *   1  u8   kind; a traced request has 64 more (traced-frame.ts)
- *   2  u16  monotonic time of the requester when it sent the request, in ticks (peers/request-age.ts); a reply returns it
+ *   1  u8   kind; 64 is added for a traced request (traced-frame.ts)
+ *   2  u16  monotonic time of the requester when it sent the request, in ticks (peers/request-age.ts); echoed in replies
  *   4  u32  placement epoch
  *   8  u32  incarnation of the requester
  *  12  u32  sequence
@@ -11,20 +11,21 @@
  *  22  u16  sender's clock, counter
  *  24       fields of the kind
  *
- *   ping (1)      u48 entries of the sender's log · sum, if any · from level 5 optionally, after a sum:
- *                 u8 1 if that sum stands for none · rumours: u8 length · node id
+ *   ping (1)      u48 entries in the sender's log · optional sum · from compatibility level 5, optionally after the sum:
+ *                 u8 1 if the sum is only a placeholder · for each node to probe (rumour): u8 length · node id
  *   pong (129)    nothing, or sum, or sum · condition
- *   sum           of the partitions that both own: u32 high · u32 low · u32 count
- *   condition     u48 wall ms of the sender's machine · u8 flags: 1 vouches, 2 takes records, 4 the sum stands
- *                 for none, 8 takes messages, 16 is new, 32 moves homes, 64 lacks a region, 128 has a slow disk
+ *   sum           Merkle hash of the partitions that both nodes own: u32 high · u32 low · u32 count
+ *   condition     u48 wall ms of the sender's machine · u8 flags: 1 `vouches`, 2 `takesRecords`, 4 the sum is only a
+ *                 placeholder, 8 `takesMessages`, 16 `isNew`, 32 `isMovingHomes`, 64 `lacksRegion`, 128 `hasSlowDisk`
  *                 (a node ignores flags that it doesn't know) · u32 its epoch · u32 partitions to fetch ·
- *                 u32 records to hand over · nothing, or lag, or from level 5 parts (never as long as a lag)
+ *                 u32 records to hand over · optionally `lag` or, from level 5, `parts` (told apart by their length)
  *   lag           behind another region: u32 ms · u32 partitions
- *   parts         u8 flags of those that follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming
- *   naming        u8 flags: 1 sees the named node, 2 is fit, 4 is asked · u48 term · u8 length · node id, or none
+ *   parts         u8 flags that say which fields follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming
+ *   naming        u8 flags: 1 `seesNamed`, 2 `isFit`, 4 `isAsked` · u48 term · u8 length · node id, or none
  *   refused (134) u8 code length · code · message (UTF-8)
  *
- * The files of the other kinds have their numbers and fields. Requests have numbers below 128.
+ * `Ping`, `NodeCondition` and `Naming` in messages.ts explain the fields and flags. The other message kinds
+ * are described in the files that encode them. Requests have kind numbers below 128.
  *
  * Records have the same bytes as on disk, and are not copied on receipt. Every length is checked before use. Invalid bytes throw
  * `FRAME_INVALID`, `RECORD_INVALID` or `FORMAT_UNSUPPORTED`.
@@ -70,7 +71,7 @@ const conditionBytes = 19;
 const regionLagBytes = 8;
 const confirmedBytes = 6;
 const namingFixedBytes = 8;
-/** Stands for a region that is still being filled. Longer times are capped at this value. */
+/** The lag that is sent for a region whose initial sync has not finished. Longer lags are capped at this value. */
 const unknownLagMs = 0xffff_ffff;
 const kinds = { ping: 1, pong: 129, refused: 134 } as const;
 

@@ -1,4 +1,4 @@
-/** Asks for missing pages of trees (core/pages/page-tree.ts) by their names. Only sent in clusters that write trees. */
+/** Asks for missing B+tree pages (core/pages/page-tree.ts) by name. Sent only at compatibility levels that store collections as trees. */
 
 import { nameBytes, type PageName } from '../core/pages/page-name.ts';
 import { isTreeName, type TreeName } from '../core/pages/tree-name.ts';

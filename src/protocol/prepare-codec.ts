@@ -4,6 +4,8 @@
  *   5    claim      u32 timeout ms · u32 CRC-32 of the run · run of prepares (core/record/entry-run.ts)
  *   133  claimed    for each prepare: u48 floor of its partition · u8 flags (1 a record follows, 2 ask for the
  *                   record, 4 a refusal follows, 8 a cutoff follows) · u48 eviction cutoff · its record or refusal (request-codec.ts)
+ *
+ * A run is a batch of records. The floor is the tombstone GC watermark.
  */
 
 import { decodeRun } from '../core/record/entry-run.ts';

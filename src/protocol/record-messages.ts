@@ -1,11 +1,12 @@
 /**
- * Messages about the cluster record, answered in every epoch. They are rare, so their body is JSON.
+ * Messages that distribute and vote on the cluster record (the cluster's configuration). Nodes answer them whatever their epoch. They
+ * are rare, so their body is JSON.
  *
  *   26 record   u32 timeout ms · {"step":"ask"} or "tell", "prepare", "accept", with its other fields
  *  154 record   {"version":7,"disk":"k3f9xa",…}
  *
- * compat(level 1): a record of a later level is sent as `{"later":{…}}`, which releases from before there were levels refuse.
- * Otherwise they would vote for the record without its new fields, and a version could have two texts.
+ * compat(level 1): a record with a higher compatibility level is sent as `{"later":{…}}`, so that releases without levels refuse it.
+ * Otherwise they would drop its new fields and vote for the rest, and one version could exist with two different contents.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -34,7 +35,7 @@ export interface RecordReply extends Omit<Voter, 'id'> {
   readonly isTaken: boolean;
   /** The members that the sender can reach. */
   readonly hears: readonly NodeId[];
-  /** The release of the sender's program; earlier releases leave it out. */
+  /** The sender's software version; earlier releases leave it out. */
   readonly program?: string | undefined;
   /** Whether the operator decides when the compatibility level rises. */
   readonly awaitsOperator?: boolean;
@@ -103,7 +104,7 @@ function decodeRecordReply(bytes: Uint8Array): RecordReply {
 export const recordRequest = formOf('record', recordKinds.request, encodeRecordRequest, decodeRecordRequest);
 export const recordReply = formOf('record', recordKinds.reply, encodeRecordReply, decodeRecordReply);
 
-/** The fields as JSON, with records in their own form. */
+/** Serializes the fields as JSON, and the cluster records with `recordText`. */
 function textWith(fields: object, record: ClusterRecord | undefined, accepted?: ClusterRecord): string {
   const others = JSON.stringify({ ...fields, record: undefined }).slice(1, -1);
   const records = [

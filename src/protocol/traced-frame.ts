@@ -1,5 +1,5 @@
 /**
- * The frame of a request between nodes that belongs to a traced request of a client.
+ * The frame of an internode request that is part of a traced client request.
  *
  *    1  u8         kind, plus 64
  *   24  55 × u8    `traceparent` of the span, ASCII

@@ -1,6 +1,7 @@
 /**
- * The watch RPC, a long poll. A node whose clients wait for a key to change sends it to a replica, which replies with its
- * fingerprint as soon as that differs from the known fingerprint. Like pub/sub RPCs, it belongs to no epoch.
+ * The watch RPC, a long poll. A node sends it to a replica while clients wait for a key to change. The replica replies with its
+ * version's fingerprint (timestamp and checksum) as soon as that differs from `known`. Like pub/sub RPCs, it is valid in every
+ * configuration epoch.
  */
 
 import { Fingerprints, fingerprintWords } from '../core/record/fingerprint.ts';

@@ -1,14 +1,14 @@
 /**
  * The versions of a key that a writer has seen: the causal context of a sibling write.
  *
- * A version vector with the latest time of each actor would be shorter, but would cover too much: a coordinator that is not a
- * replica of the key may not have seen its own earlier writes. So the context has spans: all versions of an actor with times in a
- * span have been seen. A coordinator that remembers its last write of a key states that it wrote none in between (`after`), which
- * joins the spans of that actor.
+ * A version vector with the latest timestamp of each actor (coordinator) would be shorter, but would cover too much: a coordinator
+ * that is not a replica of the key may not have seen its own earlier writes. So the context consists of spans: each says that all
+ * versions of one actor in a range of timestamps have been seen. If a coordinator remembers its previous write of a key, its next
+ * write carries that timestamp (`after`), so that the spans of the two writes can be merged.
  *
- * Plain versions, from before a key kept siblings, are totally ordered: a writer that has seen one plain version has seen all
- * earlier ones, whichever node wrote them. So the newest gets a span from time zero, filed under `~` followed by its actor.
- * Earlier releases pass such spans on.
+ * Plain (last-write-wins) versions, from before a key kept siblings, are totally ordered: a writer that has seen one plain version
+ * has seen all earlier ones, whichever node wrote them. So the newest plain version gets a span from time zero, stored under `~`
+ * followed by its actor. Earlier releases preserve such spans.
  */
 
 import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
@@ -29,13 +29,13 @@ export const nothingSeen: Seen = new Map();
 const plainMark = '~';
 const beginning: HlcTime = { wallMs: 0, counter: 0 };
 
-/** One seen version. `after` adds that its actor wrote none in between. */
+/** The context for one seen version. With `after`, it also states that the actor wrote no version between `after` and this version. */
 export function seenOne({ wallMs, counter, actor }: Dot, after?: HlcTime): Seen {
   const to = { wallMs, counter };
   return new Map([[actor, [{ after: after ?? justBefore(to), to }]]]);
 }
 
-/** A seen plain version, and so all plain ones before it. */
+/** The context for one seen plain version, which also covers all earlier plain versions. */
 export function seenPlain(dot: Dot): Seen {
   const { wallMs, counter, actor } = dot;
   const line = [{ after: beginning, to: { wallMs, counter } }];

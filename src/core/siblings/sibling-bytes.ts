@@ -17,7 +17,8 @@
  *           16  u32  length of the value
  *           20       actor, content type, value
  *
- * A time (u64) is u48 wall milliseconds and u16 counter. Equal states have equal bytes.
+ * A dot is a version id: a time and an actor (the writer's id). The seen versions are the causal context (seen.ts). A time (u64) is
+ * u48 wall milliseconds and u16 counter. Equal states have equal bytes.
  */
 
 import { FieldReader, FieldWriter } from '../field-bytes.ts';
@@ -36,10 +37,10 @@ const format = 1;
 const headBytes = 14;
 const afterOffset = 6;
 
-/** A decoded value. A write has no dot of its own yet: that is the dot of its record. */
+/** A decoded value. If it is a new write (`isWrite`), the stored dot of its sibling is a placeholder for the dot of the record. */
 export interface SiblingValue extends SiblingState {
   readonly isWrite: boolean;
-  /** The coordinator's last write of the key before this one, if it remembers that. */
+  /** The timestamp of the coordinator's previous write of the key, if the coordinator remembers it. */
   readonly after: HlcTime | undefined;
 }
 

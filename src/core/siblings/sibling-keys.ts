@@ -9,11 +9,11 @@ export interface SiblingPrefix {
   /** What Redis `GET` returns for a key with several values: an error, or the newest value. */
   readonly redis: 'refuse' | 'newest';
   /**
-   * The time (wall ms) of the command that set this prefix, if nodes were running. Siblings from this period
-   * have timestamps at or after this time.
+   * The time (wall ms) at which a command enabled siblings for this prefix in a running cluster. Siblings written since then have
+   * timestamps at or after this time.
    */
   readonly sinceMs?: number;
-  /** Names of groups that existed before. Their keys stay in them, and keep no siblings. */
+  /** Names of the key groups that existed before this prefix was set. Their keys stay in the groups, and keep no siblings. */
   readonly groups?: readonly string[];
 }
 
@@ -41,8 +41,8 @@ export function beginningAt(
 }
 
 /**
- * The store and the request handlers of a node share one instance. It changes only between tenures
- * (replica/tenure.ts), while no request is in flight.
+ * The store and the request handlers of a node share one instance. It changes only between configuration epochs, while no request is
+ * in flight.
  */
 export class SiblingKeys {
   #prefixes: readonly SiblingPrefix[] = [];
@@ -58,8 +58,8 @@ export class SiblingKeys {
   }
 
   /**
-   * A counter that grows whenever this node may have made a plain write to a key that keeps siblings.
-   * That invalidates the node's memory of its earlier sibling writes.
+   * A counter that grows whenever this node may have made a last-write-wins write to a key that keeps siblings. When it grows, the
+   * timestamps that the node remembers of its previous sibling writes are no longer valid.
    */
   get plainTimes(): number {
     return this.#plainTimes;
@@ -90,8 +90,8 @@ export class SiblingKeys {
   }
 
   /**
-   * Siblings with timestamps before this time lose to a later plain version. If the key keeps no siblings
-   * now, that applies to all its siblings, since a new sibling period would start later.
+   * Siblings with timestamps before this time lose to a later last-write-wins version. Infinity if the key keeps no siblings now: all
+   * its siblings then date from before any future time at which siblings are enabled again.
    */
   plainUntilMs(key: KeyBytes): number {
     const prefix = this.prefixOf(key);

@@ -1,9 +1,10 @@
 /**
  * Records of keys that keep siblings. They are sent and stored like other records, but merged by joining their siblings.
  *
- * A joined record gets a later dot than both of its inputs, unless it equals the later input. So the index, log replay and the
- * Merkle tree, which compare only dots, keep the more complete record. Usually the dot follows from the content, so replicas that
- * joined the same writes in a different order hold equal records. Otherwise anti-entropy makes them equal.
+ * A joined record gets a later dot (version id: timestamp and actor) than both of its inputs, unless it equals the later input. So
+ * the index, log replay and the Merkle tree, which compare only dots, keep the more complete record. Usually the dot is derived from
+ * the content, so replicas that joined the same writes in a different order hold equal records. Otherwise anti-entropy makes them
+ * equal.
  */
 
 import { equalBytes } from '../bytes.ts';
@@ -19,8 +20,8 @@ import type { SiblingKeys } from './sibling-keys.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
 
 /**
- * The actor in the dot of every joined record. It is greater than the actors of all nodes; the dots of the siblings name their
- * coordinators.
+ * The actor in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, which names
+ * its coordinator.
  */
 export const joinedActor = '~siblings';
 

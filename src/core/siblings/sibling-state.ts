@@ -2,12 +2,12 @@
  * The versions of a key that keeps siblings, and all versions that their writers have seen (dotted version vectors: Preguiça et
  * al. 2010).
  *
- * `joinStates` is commutative, associative and idempotent, like every merge here. A version is dropped only
- * if the other side has seen it and no longer has it. So a write with the context of a read replaces the
- * versions of that read, and keeps concurrent ones.
+ * `joinStates` is commutative, associative and idempotent. It drops a version only if the other state has seen that version and no
+ * longer contains it. So a write with the context of a read replaces the versions of that read, and keeps concurrent versions.
  *
- * Plain versions come from before the key kept siblings. Only the newest plain version stays, since it replaced the earlier ones
- * without a context. Siblings from an earlier sibling period also lose to a plain version written after that period.
+ * Plain (last-write-wins) versions date from a time when the key kept no siblings. Only the newest plain version stays, since it
+ * replaced the earlier ones without a context. If siblings were switched off and on again, the old siblings also lose to a plain
+ * version written in between.
  */
 
 import { compareDots, type Dot } from '../record/dot.ts';
@@ -53,9 +53,9 @@ function holds({ siblings }: SiblingState, dot: Dot): boolean {
 }
 
 /**
- * Prunes the causal context of replaced versions up to `floorMs`. `versions` are the versions that a
- * replica may still hold. Only for states below the tombstone floor: there, all replicas hold the same
- * versions and no older version can arrive, so that context is no longer needed.
+ * Removes replaced versions up to `floorMs`, the tombstone GC watermark, from the causal context. `versions` are the versions that a
+ * replica may still hold. Only for states older than the watermark: up to it, all replicas hold the same versions and no other
+ * version can arrive, so that context is no longer needed.
  */
 export function forgetReplaced(
   { siblings, seen }: SiblingState,

@@ -11,7 +11,7 @@
  *             u8   0 aborted, 1 committed
  *             u16  records of a committed transaction; for each the length of its key (u16) and the key
  *
- * Its key is `@db0/steps/`, the node, `/` and a number. It is in no group, and keeps no siblings.
+ * A ledger's key is `@db0/steps/<node>/<number>`. It belongs to no key group, and keeps no siblings.
  */
 
 import { FieldReader, FieldWriter } from '../field-bytes.ts';

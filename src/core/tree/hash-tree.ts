@@ -2,8 +2,8 @@
  * The shape of a partition's Merkle tree: which tokens each tree node covers.
  *
  * The root (depth 0) covers the whole partition, and each node has 16 children, by the next four bits of the
- * token (Merkle 1987; DeCandia et al. 2007, §4.7). A store keeps only the sum of the root. It computes the
- * sum of any other node from that node's tokens, which are neighbours in an ordered index.
+ * token (Merkle 1987; DeCandia et al. 2007, §4.7). A store keeps only the root's hash. It computes the hash of any other tree node on
+ * demand from that node's tokens, which are adjacent in the ordered index.
  */
 
 import { assert } from '../errors.ts';
@@ -42,7 +42,7 @@ export function treeChildren(node: TreeNode): readonly TreeNode[] {
   }));
 }
 
-/** Whether a node that a peer has named exists, with `partitions` partitions. */
+/** Validates a tree node received from a peer: whether it exists in a cluster with `partitions` partitions. */
 export function isTreeNode(node: TreeNode, partitions: number): boolean {
   return (
     isBelow(node.partition, partitions) &&

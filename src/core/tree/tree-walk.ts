@@ -1,9 +1,9 @@
 /**
  * The Merkle tree walk of anti-entropy: finds the records that a peer holds and this node lacks (DeCandia et al. 2007, §4.7).
  *
- * A pure state machine, without messages or timers. It starts at the roots of some partitions and descends where the sums differ.
- * Where few versions are left, it compares version lists. Where this side holds almost nothing, it fetches everything. One request
- * is in flight at a time: `next` returns it, and one of the `on…` methods takes the reply.
+ * A pure state machine, without messages or timers. It starts at the roots of some partitions and descends where the Merkle hashes
+ * (`sums`) differ. In a range with few versions, it compares version lists. In a range where this node holds almost nothing, it
+ * fetches everything. One request is in flight at a time: `next` returns it, and one of the `on…` methods takes the reply.
  *
  * Repair only pulls: the peer finds its missing records by its own walk. Every reply shrinks the remaining tree, even a wrong
  * reply, so a walk terminates.
@@ -17,15 +17,15 @@ import { tokensToFetch } from '../record/version-difference.ts';
 import { equalSums, type SummedVersion, type VersionSum } from './version-sum.ts';
 
 /**
- * A range with at most this many versions on one side is listed: a list of 64 has 1.3 KB, and the sums of the next level 0.5 KB.
+ * If either side has at most this many versions in a range, version lists are compared instead of the children's hashes. A list of 64
+ * versions takes 1.3 KB, and the hashes take 0.5 KB.
  */
 const listedVersionsMax = 64;
 /**
- * If the peer holds this many times more, fetching everything is cheaper than listing the versions that
- * are held already.
+ * If the peer has this many times more versions in a range, fetching all its records is cheaper than comparing version lists.
  */
 const fetchAllRatio = 8;
-/** If this side holds this many times more, looking up the peer's tokens is cheaper than listing everything here. */
+/** If this node has this many times more versions in a range, looking up the peer's tokens is cheaper than listing all local versions. */
 const lookUpRatio = 4;
 
 export type WalkQuestion =
@@ -126,7 +126,7 @@ export class TreeWalk {
     }
   }
 
-  /** Asks for the nodes that were found last, which keeps the number of waiting nodes small. */
+  /** Requests the hashes of the most recently found tree nodes. This depth-first order keeps the queue short. */
   #askSums(): WalkQuestion {
     const asked = this.#nodes
       .splice(-limits.treeRangesPerRequest)

@@ -1,12 +1,12 @@
 /**
- * The sum of a set of versions: their hashes added up modulo 2^64, and their number.
+ * A sum is an order-independent hash of a set of versions: their hashes added up modulo 2^64, and their count.
  *
  * Two replicas whose sums are equal hold the same versions, up to chance (2^-64). A sum does not depend on the order in which its
  * versions came, so it is kept up to date by adding the new and subtracting the old: the incremental leaf of a Merkle tree (Merkle
  * 1987; AdHash, Bellare and Micciancio 1997). Crafted versions can make sums collide. Members trust each other, so a sum only has
  * to reveal faults.
  *
- * A version is added as five 32-bit words, with which its index slot begins, so nothing is allocated:
+ * A version is hashed as five 32-bit words. Its index slot begins with the same words, so hashing allocates nothing:
  *
  *   0 token high   1 token low   2 wall ms >>> 16   3 (wall ms & 0xffff) << 16 | counter   4 checksum
  *
@@ -30,13 +30,13 @@ export interface SummedVersion {
   readonly wallMs: number;
   readonly counter: number;
   readonly checksum: number;
-  /** Whether the record joins siblings. An earlier version of the record may have other siblings. */
+  /** Whether the record holds siblings. If so, an older version of the record may contain siblings that this version lacks. */
   readonly joins?: boolean;
 }
 
 /**
- * `hashWords` leaves its two halves here: a result object for each version would be garbage on the write path. They are signed,
- * here and in `RunningSum`, since V8 allocates numbers from 2^31 up on the heap.
+ * `hashWords` returns the two halves of its hash in these variables, to avoid allocating an object for each write. The halves are
+ * signed, here and in `RunningSum`, since V8 allocates numbers from 2^31 up on the heap.
  */
 let hashHigh = 0;
 let hashLow = 0;
@@ -138,8 +138,8 @@ export function writeVersionWords(version: SummedVersion, words: Uint32Array, at
 }
 
 /**
- * Two lanes over the same five words with constants of their own, mixed into each other at the end: the
- * block step and the finaliser of MurmurHash3 (Austin Appleby, public domain).
+ * Hashes the five words in two 32-bit lanes with different constants, and mixes the lanes at the end. It uses the block step and the
+ * finaliser of MurmurHash3 (Austin Appleby, public domain).
  */
 function hashWords(words: Uint32Array, at: number): void {
   let high = 0x2f6e2b1;

@@ -1,13 +1,15 @@
 /**
  * The lock on a data directory. At most one process holds it, even if processes are killed at any moment.
  *
- * Each process first creates its own file, then looks for the files of others. If two race, the last to look sees the other's file, so at
- * most one continues (both may give up, which is safe). The file name identifies the holder, because a name appears whole or not at all:
+ * Each process first creates its own lock file, then looks for the files of other processes. If two race, the last to look sees the
+ * other's file, so at most one continues (both may give up, which is safe). The holder is identified in the file name, which appears
+ * atomically:
  *
  *   lock-<pid>-<start time>-<boot id>-<pid namespace>-<host>
  *
- * The kernel tells whether a holder of the same boot, namespace and host still runs. A holder in another container or on another machine
- * rewrites its file regularly; after `lockStaleAfterMs` without a change it counts as dead. The content of the file is only informational.
+ * If the holder has the same boot id, pid namespace and host, the kernel can tell whether it still runs. For other containers and
+ * machines, the holder rewrites its file regularly, and counts as dead after `lockStaleAfterMs` without a change. The file's content
+ * is informational.
  */
 
 import { readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
@@ -98,9 +100,9 @@ interface WatchedFile {
 }
 
 /**
- * Watches the lock file of a process that this kernel doesn't know. If the file is stale, its holder is dead.
- * The clocks of two machines may differ, so the age is measured against this process's own lock file, by the
- * clock of the file system. A younger file is watched until it is old enough.
+ * Whether a holder in another container or on another machine is still rewriting its lock file. The clocks of two machines may
+ * differ, so the file's age is measured against the modification time of this process's own lock file. A file that is not yet stale
+ * is watched until it changes or becomes stale.
  */
 async function isBeingTouched({ path, ownPath, staleAfterMs }: WatchedFile): Promise<boolean> {
   const first = await modifiedMs(path);
@@ -129,7 +131,7 @@ function keepTouching(path: string, content: string, options: DirectoryLockOptio
   let isStopped = false;
   const timer = setInterval(() => {
     touch(path, content).catch((cause: unknown) => {
-      // The log reports a full or failing disk. Only a missing file means a lost lock.
+      // The storage engine reports a full or failing disk. Only a missing file means a lost lock.
       if (isStopped || errnoOf(cause) !== 'ENOENT') return;
       clearInterval(timer);
       options.onLost?.(

@@ -1,8 +1,8 @@
 /**
  * Removes a large file without delaying fsyncs of other files on the same file system.
  *
- * A file system frees all blocks of a file at once, and every fsync waits for it: ext4 takes 9 ms for 16 MiB, and 1 ms for one piece. So
- * the file is unlinked first, and then truncated piece by piece.
+ * A file system frees all blocks of a removed file at once, and every fsync waits meanwhile: on ext4, 9 ms for 16 MiB, but only 1 ms
+ * for 1 MiB. So the file is unlinked while it is open, and then truncated piece by piece.
  */
 
 import { open, rm, type FileHandle } from 'node:fs/promises';
@@ -19,7 +19,7 @@ export async function removeGradually(fullPath: string, isInUse: (inode: number)
   const file = isGradual ? await open(fullPath, 'r+').catch(() => undefined) : undefined;
   try {
     await rm(fullPath, { force: true });
-    // The name is gone, so closing the file frees the rest of its content.
+    // Errors are ignored: the file is already unlinked, so closing it frees whatever is left.
     if (file !== undefined)
       await cutAway(file, { folder: dirname(fullPath), isInUse }).catch(() => undefined);
   } finally {

@@ -1,8 +1,9 @@
 /**
  * One open file of the real disk.
  *
- * The descriptor is closed only after its last operation. The next opened file gets the same number, and a late write would go there. After
- * a failed fsync all later fsyncs fail too, because the kernel reports the loss once, and then treats the lost pages as clean.
+ * The descriptor is closed only after all pending operations finish. Otherwise the next opened file could reuse its number and
+ * receive a late write. After a failed fsync, all later fsyncs are rejected too, because the kernel reports the loss only once, and
+ * then treats the lost pages as clean.
  */
 
 import {

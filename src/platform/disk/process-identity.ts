@@ -28,8 +28,8 @@ export function ownIdentity(): ProcessIdentity {
 }
 
 /**
- * Whether a process of this realm runs. A zombie has closed its files, and counts only while one of its threads is left. A process that was
- * killed during an fsync keeps its files and ports until the disk responds.
+ * Whether a process of this realm is still running. A zombie has closed its files, so it counts as running only while one of its
+ * threads is left: a process that was killed during an fsync keeps its files and ports until the disk responds.
  */
 export function isRunning(identity: ProcessIdentity): boolean {
   const stat = processStat(identity.pid);
@@ -45,8 +45,8 @@ export function isRunning(identity: ProcessIdentity): boolean {
 }
 
 /**
- * Whether two realms share their pids, even if the host name has changed. Always true without `/proc`, where the caller must
- * distinguish processes with one pid by other means.
+ * Whether two realms have the same boot id and pid namespace, whatever their host names. Always true without `/proc`; the caller must
+ * then distinguish processes with the same pid by other means.
  */
 export function sharesPids(realm: string, other: string): boolean {
   const [boot, namespace] = realm.split('-');

@@ -1,6 +1,5 @@
 /**
- * Turns calls of the callback functions of `node:fs` into promises. These functions cost up to 40 % less CPU
- * than `FileHandle` when reads overlap.
+ * Promise wrappers for the callback API of `node:fs`, which uses up to 40% less CPU than `FileHandle` when reads overlap.
  */
 
 /** Calls a function that reports a result. */

@@ -1,8 +1,9 @@
 /**
- * Records the results of the handshakes that a node without a cluster id has dialled to its members.
+ * While this node has no cluster id, records what it found when it dialled the configured address of each member.
  *
- * Two nodes without a cluster id may connect. But a node with an empty disk is about to adopt an id, and would carry foreign data into its
- * cluster if it first admitted a node of another cluster. So it trusts outbound connections more than inbound connections.
+ * Two nodes without a cluster id may normally connect. But a node with an empty disk may be about to adopt its cluster's id. If it
+ * first admitted a node of another cluster, it would bring that node's data into its own cluster. So it trusts outbound connections,
+ * which go to configured addresses, more than inbound connections.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -22,7 +23,10 @@ export class AddressAnswers {
     this.#answers.set(member, end.kind === 'broken' ? 'silent' : hasId ? 'with-id' : 'without-id');
   }
 
-  /** Whether an inbound connection without a cluster id that uses this member's name may come from another cluster. */
+  /**
+   * Whether to distrust an inbound connection that claims to be this member and has no cluster id, since it may come from another
+   * cluster.
+   */
   doubts(member: NodeId): boolean {
     const answer = this.#answers.get(member);
     if (answer === 'awaited') return true;

@@ -1,8 +1,8 @@
 /**
  * Frames on a peer connection: `u32 length, bytes`.
  *
- * A length with `pieceFlag` announces a piece of a second stream. Its pieces, joined, again hold frames in this format. Large frames travel
- * in that stream, so that small frames can pass between their pieces.
+ * Large frames travel in a second, multiplexed stream, so that they don't delay small frames. That stream is cut into pieces, each
+ * preceded by its length with `pieceFlag` set. Concatenated, the pieces again contain frames in the format above.
  */
 
 export const lengthBytes = 4;

@@ -17,8 +17,8 @@ import { lengthBytes, pieceFlag } from './frame-format.ts';
 /** First buffer of a frame that arrives in several chunks. */
 const firstBufferBytes = 64 * 1024;
 /**
- * The buffer of a large frame grows to this many times the bytes that have arrived. Doubling would copy all bytes of the frame once, and
- * clear twice as many: with doubling, a value of 4 MiB delayed all other frames for a dozen milliseconds.
+ * The buffer of a large frame grows to this many times the bytes that have arrived. A factor of 2 would copy and allocate much more:
+ * with it, a value of 4 MiB delays all other frames for about 12 ms.
  */
 const growthFactor = 8;
 /** Maximum length of a piece. The first piece of a frame also holds the frame's length. */
@@ -32,7 +32,7 @@ export interface FrameReaderOptions {
   readonly onFrame: (frame: Uint8Array) => void;
 }
 
-/** Cuts one of the two streams into frames. */
+/** Cuts a stream into frames: either the main stream, or the second stream, which carries large frames in pieces. */
 class FrameCutter {
   readonly #options: FrameReaderOptions;
   /** Reads the second stream from the pieces in this one; undefined in the second stream itself. */
@@ -102,7 +102,10 @@ class FrameCutter {
     return undefined;
   }
 
-  /** Reads a prefix that is not a valid frame length as the length of a piece. Returns the reason if that is invalid too. */
+  /**
+   * Interprets a prefix that is not a valid frame length as the length of a piece. Returns an error text if it is not valid as that
+   * either.
+   */
   #beginPiece(prefix: number): string | undefined {
     const length = prefix - pieceFlag;
     if (length < 0 || this.#pieces === undefined) return this.#refusal(prefix);
@@ -136,7 +139,7 @@ class FrameCutter {
       this.#frameLength,
       Math.max(firstBufferBytes, growthFactor * this.#buffered, wanted),
     );
-    // The buffer is delivered when it is full, so it need not be cleared.
+    // The buffer is completely overwritten before it is delivered, so it need not be zeroed.
     const grown = new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
     grown.set(this.#buffer.subarray(0, this.#buffered));
     giveBack(this.#buffer);

@@ -30,10 +30,13 @@
  *            1       its cluster id, 32 hexadecimal digits
  *           33       the generation of its disk
  *
- * Each side sends its preface once, before its first message. Both then speak the earlier of the two versions, if both can. So a
- * cluster can be upgraded one node after the other. Once its level has risen, its nodes refuse nodes that don't know that level.
- * A later version may add to the end of a hello, which earlier ones ignore. The preface and the refusal have the same form in all
- * versions, so that incompatible nodes can at least tell their operators the reason.
+ * Each side sends its preface once, before its first message. Both then use the lower of the two versions, if both support it, which
+ * allows rolling upgrades. Once a cluster's compatibility level has risen, its nodes refuse nodes that don't support that level. A
+ * later version may append fields to a hello, and earlier versions ignore them. The preface and the refusal have the same format in
+ * all versions, so that incompatible nodes can at least tell their operators the reason.
+ *
+ * A life is one run of a node's process, identified by an incarnation number and a random nonce. The field `life` is that nonce. The
+ * cluster record is the cluster's configuration (members, partition owners and settings), chosen by consensus.
  */
 
 import { readUint16, readUint32, writeUint32 } from '../../core/bytes.ts';
@@ -205,7 +208,7 @@ function encodeMessage(kind: number, body: Uint8Array): Uint8Array {
 export class HandshakeReader {
   #pending: Uint8Array = new Uint8Array(0);
   #hasPreface = false;
-  /** The messages that came before the refusal. */
+  /** Details from the messages that precede a refusal. */
   #reason: Pick<HandshakeRefusal, 'known' | 'recordVersion' | 'offer'> = {};
 
   /** Adds received bytes. Call `next` afterwards until it returns undefined. */

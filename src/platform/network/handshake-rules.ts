@@ -1,9 +1,9 @@
 /**
  * Decides from the hellos of two nodes whether they may connect.
  *
- * Nodes of different clusters or placement tables would store each other's keys in the wrong places. A node with an older copy of its disk
- * would confirm writes that it has lost. Both ends decide, so both operators see a refusal. The cluster id is compared before membership
- * and incarnations, so a node of another cluster changes no state here.
+ * Nodes of different clusters or placement tables would store each other's keys in the wrong places. A node that runs on an older
+ * copy of its disk would answer as if it had writes that it has lost. Both ends run these checks, so both operators see a refusal.
+ * The cluster id is compared before membership and incarnations, so a node of another cluster changes no state here.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -22,7 +22,7 @@ export interface HandshakeContext {
   readonly cluster?: Pick<ClusterAdmission, 'id' | 'hasMet'> | undefined;
   /** Called before a hello is judged, if its sender has a cluster id, the right cluster name, and a trusted channel. */
   readonly onClusterId?: (hello: Hello & { readonly clusterId: string }) => void;
-  /** See `AddressAnswers.doubts`. */
+  /** Whether a node that claims this id and has no cluster id may belong to another cluster; see `AddressAnswers.doubts`. */
   readonly doubts?: (id: NodeId) => boolean;
   /** If set, the dialler sends this refusal instead of its hello. */
   readonly refusal?: HandshakeRefusal;
@@ -70,13 +70,13 @@ export function judgeHello(hello: Hello, context: HandshakeContext): HandshakeRe
   return { ...refused, offer: { clusterId: cluster.id, disk: own.log.generation, hasMet } };
 }
 
-/** Refuses a node that has the name of a member, or of a node of another region, and belongs to another cluster. */
+/** Refuses a node that uses the id of a known peer (a member, or a node of another region), but belongs to a different cluster. */
 export function judgeClusterId(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
   const { own } = context;
   const isMember = context.isMember(hello.id);
   const founding = isMember ? context.otherCluster?.(hello.id) : hello.fingerprint;
   const region = founding === undefined ? undefined : context.strangerTerms?.(founding).region;
-  // A node of an unknown cluster is refused later, as unknown. If its region was removed, that refusal tells it so.
+  // A node of an unknown cluster is refused later with `UNKNOWN_NODE`, which also tells it if its region was removed.
   if (!isMember && region === undefined && hello.fingerprint !== own.fingerprint) return undefined;
   const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
   if (isExpectedCluster(claimed, { own: ownId, region })) {
@@ -131,7 +131,7 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
       `the address of ${dialled} is answered by ${hello.id}: correct it in the list of nodes`,
     );
   }
-  // Other nodes dial a node only after the cluster record names it.
+  // A node that the cluster record does not list is never dialled, so it may dial in whatever its id.
   if (dialled === undefined && isMember && dials(own.id, hello.id)) {
     return refusal('WRONG_DIRECTION', `${own.id} dials ${hello.id}, not the other way round`);
   }
@@ -150,7 +150,8 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
         `(${hex(hello.fingerprint)}): nodes, weights, zones, vnodes and n must be the same on all`,
     );
   }
-  // A node that has missed a change of the setting will learn it from the other end.
+  // If either end has the setting from the cluster record, a difference is allowed: the outdated node will learn it from the other
+  // end.
   const isAgreed = hello.siblings === agreedSiblings || own.siblings === agreedSiblings;
   if (hello.siblings !== own.siblings && !isAgreed) {
     return refusal(

@@ -9,9 +9,9 @@
  *   welcome, frames …     →                         or refusal
  *                         ←      frames …
  *
- * Both ends judge the other's hello before the connection counts as open, so no frame is sent to a node that would refuse it. By then both
- * have stored the other's incarnation (`life`) on disk; `storage/node-files/known-peers.ts` explains why. While one end stores it, the
- * other end sends nothing.
+ * Both ends check the other's hello before the connection counts as open, so no frame is sent to a node that would refuse it. A
+ * "life" is an incarnation: one run of a node's process. Each end stores the other's incarnation on disk before the connection opens;
+ * `storage/node-files/known-peers.ts` explains why. While one end stores it, the other end sends nothing.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -146,7 +146,8 @@ export class Handshake {
     this.#peer = hello;
     const refusal = judgeHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
-    // A node that the cluster record does not name is only asked for the record of its region. It reconnects later.
+    // A node that the cluster record does not list is not stored: it is only asked for its region's cluster record, and reconnects
+    // later.
     const done = this.#context.isMember(hello.id) ? this.#context.remember(introductionOf(hello)) : undefined;
     if (done === undefined) return this.#letIn(hello);
     this.#isRemembering = true;

@@ -2,8 +2,8 @@
  * Keeps repeated connection failures out of the log. A peer that is down or refuses this node is dialled again for hours, and an unknown
  * host may connect repeatedly.
  *
- * A source gets a new line only when its message changes, and at most one per interval. The last message is kept for a limited number of
- * sources.
+ * For each source (a peer or an address), a line is logged only if the message has changed, and at most once per interval. The last
+ * message is remembered for a limited number of sources.
  */
 
 import { networkLimits } from '../network-limits.ts';

@@ -6,9 +6,9 @@
  * uncopied. The largest frames are sent in pieces (`frame-format.ts`), one per `flush`, so that other frames can pass between the pieces.
  * Otherwise a value of several MiB would delay heartbeats and small requests.
  *
- * The slab is overwritten only once the kernel has all its bytes, which an empty socket buffer proves. Over TLS a write completes only
- * after the call has returned, but nearly always by the next tick, so the first frame of a tick checks again. A single slab is therefore
- * enough while the peer keeps up. Otherwise a new slab is allocated whenever the current slab is full.
+ * The slab is overwritten only after the socket has passed all its bytes to the kernel (`writableLength` is 0). Over TLS that happens
+ * only after `write` has returned, but nearly always by the next tick, so the check is repeated for the first frame of each tick. A
+ * single slab is therefore enough while the peer keeps up. Otherwise a new slab is allocated whenever the current slab is full.
  */
 
 import type { Writable } from 'node:stream';
@@ -35,7 +35,7 @@ export class OutboundQueue {
   #start = 0;
   #end = 0;
   #queuedBytes = 0;
-  /** Frames that are sent in pieces, the sent bytes of the first one, and the unsent bytes of all. */
+  /** Frames that are sent in pieces. `#longSent` counts the bytes sent of the first frame, and `#longBytes` the unsent bytes of all. */
   readonly #long: { readonly head: Uint8Array; readonly tail: Uint8Array }[] = [];
   #longSent = 0;
   #longBytes = 0;

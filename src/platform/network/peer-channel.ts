@@ -1,6 +1,6 @@
 /**
- * A channel carries the handshake between two nodes. It has a socket, the event after which the socket may be used, and a check of the node
- * ids for which it can be trusted.
+ * A channel is a plain or TLS connection on which two nodes run their handshake. It consists of a socket, the event that signals that
+ * the socket is ready, and a check of whether the other end may claim a given node id.
  */
 
 import { connect, type Socket } from 'node:net';

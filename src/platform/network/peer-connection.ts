@@ -32,7 +32,7 @@ export interface PeerConnectionOptions {
   readonly onLost: (connection: PeerConnection, reason: string) => void;
 }
 
-/** Number of checks within the allowed silence. */
+/** The connection is checked this many times per `silentMsMax`, and closed after this many silent checks in a row. */
 const silentChecksMax = 8;
 
 export class PeerConnection {

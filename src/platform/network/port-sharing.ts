@@ -4,8 +4,8 @@
  * Connections between nodes start with a zero byte, Redis requests with `*` or the name of a command. Any other connection goes to the last
  * protocol of the list, HTTP. The inspected bytes are put back, so the protocol reads the connection from the first byte.
  *
- * A connection whose first bytes stay ambiguous for too long is closed. A silent one is kept, since clients open connections in advance. If
- * the node has too many connections, new ones replace idle ones.
+ * A connection whose first bytes stay ambiguous for too long is closed. A connection that has sent nothing stays open, since clients
+ * connect in advance. At the connection limit, idle connections are closed to make room for new ones.
  */
 
 import { createServer, type Server, type Socket } from 'node:net';
@@ -28,7 +28,7 @@ export interface PortProtocol {
    * writing after it), and finally close the connection.
    */
   readonly accept: (socket: Socket) => void;
-  /** Set if `accept` reads the socket without its events, since it would lose bytes that are emitted as events. */
+  /** Set if `accept` reads the socket directly rather than through `data` events. The socket then stays paused, so no bytes are lost. */
   readonly acceptsPaused?: true;
   /** Closes idle connections because the node has too many; false if there are none. */
   readonly closeIdle?: () => boolean;
@@ -110,8 +110,8 @@ export class SharedPort {
   }
 
   /**
-   * Finds the protocol of an unread connection, and passes the connection to it. The port does this for all accepted connections.
-   * A protocol that decrypts connections calls it with the result.
+   * Detects the protocol of an unread connection, and hands the connection to that protocol. It runs for every accepted connection,
+   * and again for the decrypted stream of a TLS client.
    */
   decide(socket: Socket, protocols: readonly PortProtocol[]): void {
     const { clock, firstBytesTimeoutMs = networkLimits.firstBytesTimeoutMs } = this.#options;
@@ -184,7 +184,8 @@ function protocolOf(
 /**
  * HTTP as one of the protocols. It claims every connection, so it comes last.
  *
- * `server` must not listen itself. The `listening` event starts its checks for slow requests. The caller closes it.
+ * `server` must not listen itself; `listening` is emitted here to start its timeout checks for slow requests. The caller closes the
+ * server.
  */
 export function httpProtocol(
   server: HttpServer,

@@ -1,5 +1,5 @@
 /**
- * The list of keys that keep siblings as a short text, which two nodes compare.
+ * Formats the key prefixes that keep siblings as a short text, which two nodes compare in their handshake.
  *
  * If one node kept all siblings of a key and another kept only the latest version, the replicas would never converge.
  */
@@ -7,7 +7,7 @@
 import { crc32 } from '../../core/crc32.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 
-/** A hello has space for one text of this size beside the longest names, and a refusal has space for two. */
+/** The handshake's hello must fit one text of this size beside the longest names, and its refusal message must fit two. */
 const textBytesMax = 150;
 const shownBytesMax = 120;
 

@@ -5,8 +5,7 @@ import { errnoOf } from '../disk/disk-error.ts';
 import { describeTlsError } from '../tls/tls-error.ts';
 
 /**
- * For example `connect ECONNREFUSED 127.0.0.1:9002`. A host name with several
- * addresses fails with one error for all.
+ * For example `connect ECONNREFUSED 127.0.0.1:9002`. If a host name has several addresses, the errors for all of them are listed.
  */
 export function describeSocketError(error: Error): string {
   if (error instanceof AggregateError) {

@@ -78,8 +78,8 @@ export interface TcpTransportOptions {
   /** Maximum frame length: the largest value plus `limits.frameOverheadBytes`. */
   readonly frameBytesMax: number;
   /**
-   * Maximum frame length for peers above the first compatibility level. They accept large cluster records even if the limit for values is
-   * small. `frameBytesMax` by default.
+   * Maximum frame length for peers that support a compatibility level above 1. Such peers accept a large cluster record (the
+   * cluster's configuration) even if the limit for values is small. `frameBytesMax` by default.
    */
   readonly laterFrameBytesMax?: number;
   readonly clock: Clock;
@@ -168,7 +168,8 @@ export class TcpTransport implements Transport {
       this.#dialers.delete(id);
       if (now === undefined) this.disconnect(id, 'it is no longer a member');
     }
-    // A node that was admitted although the cluster record did not name it must reconnect, as a peer if the record names it now.
+    // Disconnect nodes that were admitted without being listed in the cluster record. If it lists them now, they reconnect as regular
+    // peers.
     for (const id of this.#connections.keys())
       if (!before.has(id)) this.disconnect(id, 'the nodes have changed');
     const { oldest } = this.#speaks;
@@ -218,7 +219,10 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** compat(level 4): such a release mistakes a hello with a cluster id for a hello of another cluster, and logs the wrong reason. */
+  /**
+   * compat(level 4): sends the refusal to an outdated peer on a separate connection. Such a release mistakes a hello with a cluster
+   * id for a hello of another cluster, and would otherwise log the wrong reason.
+   */
   #tellOutdated(id: NodeId, refusal: HandshakeRefusal): void {
     const peer = this.#peers.get(id);
     if (peer === undefined || this.#admission.cluster?.id === undefined) return;
@@ -272,7 +276,7 @@ export class TcpTransport implements Transport {
     return this.#connections.get(peer)?.isEncrypted === true;
   }
 
-  /** Closes the connection to a peer like a silent one. It is dialled again. */
+  /** Closes the connection to a peer at once. It is then re-established as after any other loss. */
   disconnect(peer: NodeId, reason: string): void {
     this.#connections.get(peer)?.destroy(reason);
   }
@@ -400,7 +404,7 @@ export class TcpTransport implements Transport {
       case 'open':
         return this.#open(end, socket);
       case 'refused': {
-        // The peer only asked why this node doesn't dial it (`#knockLater`). This node will dial it.
+        // The peer only dialled to check whether it has been removed (`#knockLater`). It has not, and this node will dial it.
         if (end.refusal.code === 'WRONG_DIRECTION') {
           this.#options.observer.count('peers.asking');
           return undefined;
@@ -416,7 +420,7 @@ export class TcpTransport implements Transport {
         return undefined;
       }
       case 'refused-by-peer':
-        // A dialled address belongs to its peer. For an accepted connection, the hello names the node.
+        // The refusing node is the node named in its hello or, without a hello, the node that was dialled.
         this.#tellRefusal(end.peer?.id ?? dialled, end.refusal);
         this.#logOnce(source, 'warn', 'peer.refused-us', `${end.refusal.code}: ${end.refusal.message}`);
         return undefined;

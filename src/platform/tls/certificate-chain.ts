@@ -1,8 +1,8 @@
 /**
  * Follows the signatures from a certificate up to a root, a self-signed certificate authority (CA).
  *
- * The other end trusts a certificate while all certificates of one such chain are valid. When authorities are replaced, there are several
- * chains, and the one that lasts longest counts.
+ * A TLS peer trusts a certificate while all certificates of at least one such chain are valid. During a CA rotation there are several
+ * chains, and the chain that expires last is used.
  */
 
 import type { X509Certificate } from 'node:crypto';

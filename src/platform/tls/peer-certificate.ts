@@ -1,9 +1,10 @@
 /**
  * Determines which nodes a certificate is valid for, and whether a node's own certificate files are usable.
  *
- * A certificate is valid for a node if its subjectAltName has the node's id (`DNS:n1`), or a host that the nodes file gives to that node
- * alone. Wildcards and the common name don't count, since with one certificate for all nodes, each could pose as any other. Every defect
- * that peers would refuse is found at startup, where the message can give all details.
+ * A certificate is valid for a node if its subjectAltName has the node's id (`DNS:n1`), or a host that only this node has in the
+ * nodes file. Wildcards and the common name are ignored, since with one certificate for all nodes, any node could impersonate
+ * another. Every defect that would make peers refuse the certificate is found at startup, where the error message can give all
+ * details.
  */
 
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
@@ -15,7 +16,7 @@ import { chainOf, expiryOf } from './certificate-chain.ts';
 
 /** The text of the files. */
 export interface CredentialTexts {
-  /** Undefined if other ends trust the certificate through the authorities of their system. */
+  /** The CA certificates; undefined if the other ends verify the certificate with their system's trust store. */
   readonly ca: string | undefined;
   readonly cert: string;
   readonly key: string;
@@ -41,8 +42,8 @@ export interface NamedNode {
 }
 
 /**
- * The names that a certificate may give each node: its id, its machine's id, and its host unless another machine has the same one. A
- * `former` member with the same host does not affect the names of a current member.
+ * The names under which a certificate is valid for each node: the node's id, its machine's id, and its host, unless another machine
+ * has the same host. A `former` member with the same host does not affect the names of a current member.
  */
 export function certificateNames(
   members: readonly NamedNode[],
@@ -83,8 +84,8 @@ export function namesOf(certificate: X509Certificate): string {
 }
 
 /**
- * All defects of a node's files; empty if other ends will accept the files. For peers, the certificate must
- * have one of the node's `names`. Without `names` it is for clients, which may know the node by other names.
+ * All defects of a node's files; empty if other ends will accept the files. A certificate for peers must have one of the node's
+ * `names`. If `names` is undefined, the certificate is for clients, which may know the node by any name.
  */
 export function credentialProblems(
   texts: CredentialTexts,

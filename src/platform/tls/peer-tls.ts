@@ -1,10 +1,10 @@
 /**
  * Mutual TLS between nodes: the proof of identity that precedes the handshake of `handshake.ts`.
  *
- * Both ends show a certificate. An authority of the node's `ca` file must have signed it, and it must name the node id of the hello
- * (`peer-certificate.ts`), so only the holder of n3's key can be n3. A connection with a bad certificate is refused after its first hello,
- * with the reason, which the operators of both nodes find in their logs. The dialling end sends its hello only after the other end has
- * shown a valid certificate.
+ * Both ends present a certificate. It must be signed by a CA in the receiver's `ca` file, and must be valid for the node id that the
+ * sender claims in its handshake hello (`peer-certificate.ts`), so only the holder of n3's key can be n3. An inbound connection with
+ * a bad certificate is refused only after its hello, so that the reason can be sent and appears in the logs of both nodes. The
+ * dialling end sends its hello only after the other end has presented a valid certificate.
  *
  * The first byte of a TLS connection is its record type, which differs from the first byte of a plain peer and of any plain client. The TLS
  * handshake has the same time limit as the plain one.

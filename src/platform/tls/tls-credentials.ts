@@ -1,11 +1,10 @@
 /**
  * The credentials of a node: its certificate, the private key, and the authorities that it trusts.
  *
- * To renew them, replace their files. A new connection checks the files, at most every few seconds, and reads
- * them again if they have changed. If the new files are invalid, this is reported and the old credentials
- * stay in use, since replacing three files takes a moment. The files are read at each check until they are
- * valid. If the clock of an authority is ahead, they become valid with time. Open connections keep the
- * credentials that they started with.
+ * To renew them, replace their files. When a connection is made, the files are checked (at most every few seconds), and read again if
+ * they have changed. If the new files are invalid, an error is logged and the old credentials stay in use, since the three files are
+ * not replaced atomically. Invalid files are read again at each check, because a certificate from a CA whose clock is ahead becomes
+ * valid with time. Open connections keep the credentials that they started with.
  */
 
 import { readFileSync, statSync } from 'node:fs';
@@ -113,8 +112,8 @@ export class TlsCredentials {
   }
 
   /**
-   * Clients may reach the node through a proxy, under a name that the node doesn't know. So this is only a
-   * warning.
+   * Warns if the certificate does not cover the host that clients are told to use. This is not an error, since clients may reach the
+   * node through a proxy, under a name that the node doesn't know.
    */
   #warnOfOtherName(): void {
     const { clientHost: host, files, observer } = this.#options;
