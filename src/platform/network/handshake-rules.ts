@@ -181,7 +181,7 @@ export function introductionOf({ id, incarnation, life, log }: Hello): Introduct
 }
 
 function lifeRefusal(own: NodeId, hello: Hello, { code, known }: LifeRefusal): HandshakeRefusal {
-  const lives = `${hello.id} says ${describeLife(hello)}, but ${own} has met ${describeKnownLife(known, hello)}`;
+  const lives = `${hello.id} presents ${describeLife(hello)}, but ${own} has seen ${describeKnownLife(known, hello)}`;
   const message =
     code === 'ROLLED_BACK'
       ? `${lives}: the data directory of ${hello.id} was lost or rolled back to an older copy`

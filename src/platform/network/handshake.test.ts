@@ -266,7 +266,8 @@ describe('a node that does not belong here is refused, and both ends report why'
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
       const known = { incarnation: 6, life: 0xfedcba98 };
       const knowing = { judgeLife: () => ({ code, known }) };
-      const lives = /says incarnation 5 \(life 00000032\), but n. has met incarnation 6 \(life fedcba98\)/;
+      const lives =
+        /presents incarnation 5 \(life 00000032\), but n. has seen incarnation 6 \(life fedcba98\)/;
       const byAcceptor = talk(context(hello(n1)), context(hello(n2), knowing));
       assertRefused(byAcceptor, 'acceptor', code, lives);
       const byDialler = talk(context(hello(n1), knowing), context(hello(n2)), 1);

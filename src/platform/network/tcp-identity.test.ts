@@ -126,7 +126,7 @@ test('a past incarnation is refused and the current connection stays open', () =
     await assert.rejects(RawPeer.join(node.port, helloOf(n1, { incarnation: 4 })));
     await node.observer.untilLogged(
       'peer.refused',
-      /^ID_IN_USE: n1 says incarnation 4 .*, but n2 has met incarnation 5 .* which is connected now/,
+      /^ID_IN_USE: n1 presents incarnation 4 .*, but n2 has seen incarnation 5 .* which is connected now/,
     );
     await present.write(lengthPrefix(1));
     await present.write(Uint8Array.of(9));
