@@ -104,7 +104,7 @@ test('a copy of a node beside the original is kept out, and exits with a message
   assert.equal(code, 1, stderr);
   assert.match(
     stderr,
-    /another process runs as n1: this one is incarnation 2 \(life \w{8}\), and n\d has met incarnation 1 \(life \w{8}\)\./,
+    /another process runs as n1: this process is incarnation 2 \(life \w{8}\), but n\d has seen incarnation 1 \(life \w{8}\)\./,
   );
   assert.equal(await incarnationOf('n1'), original);
   await put('n1', 'the original serves');

@@ -1,13 +1,14 @@
 /**
  * The accept phase: sends a batch of consensus versions to their replicas in one RPC each, and tallies the replies for each version. Once
- * an accept quorum holds a version, this node stores hints for the replicas that did not reply. Hints never count toward the quorum (P2).
+ * an accept quorum holds a version, this node stores hints for the replicas that did not reply. Hints never count toward the quorum (rule
+ * P2 in docs/internals/consensus.md).
  *
  * Path `write` is the accept of a prepared round. The replicas have promised the ballots, and all are asked at once.
  *
  * Path `change` is the fast path, where one RPC is both prepare and accept. This node is a replica and has promised the ballots to itself
- * (F2). Another replica accepts only if it holds the base or an earlier version, and no other promise stands (F3). The two replicas then
- * form a prepare quorum. This node stores its own copy only after another replica has accepted (F4): otherwise a lone copy could win over
- * later versions that were not derived from it.
+ * (F2). Another replica accepts only if it holds the base (the version from which the proposal was derived) or an earlier one, and no other
+ * promise stands (F3). The two replicas then form a prepare quorum. This node stores its own copy only after another replica has accepted
+ * (F4): otherwise a lone copy could win over later versions that were not derived from it.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -105,7 +106,7 @@ export class AcceptBatch {
     const { calls, config, isUp, writesUnderWay } = nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = this.#run;
-    // The stability floor must stay below the versions while their RPCs are in flight.
+    // The stability floor (the tombstone GC watermark) must stay below the versions' timestamps while their RPCs are in flight.
     writesUnderWay.begin(this.#timestampMs);
     this.#waiting = this.#asked.length + 1;
     // The prepare phase may already have used one timeout since the ballots were minted.
@@ -186,7 +187,7 @@ export class AcceptBatch {
     return replica.put(run, { origin, ageMsMax: 2 * config.timing.requestTimeoutMs, path });
   }
 
-  /** Encodes a subset of the versions as a separate run. */
+  /** Encodes a subset of the versions as a separate batch of log entries. */
   #partOf(indexes: readonly number[]): EntryRun {
     const { nodeContext, changes } = this.#options;
     if (indexes.length === changes.length) return this.#run;
@@ -237,7 +238,7 @@ export class AcceptBatch {
       this.#options.nodeContext.replica.promises.endPromise(record, record.version.dot, isHeld);
   }
 
-  /** Finishes the run once all replicas have replied or timed out. Stores hints of the chosen versions for silent replicas. */
+  /** Finishes the batch once all replicas have replied or timed out. Stores hints of the chosen versions for silent replicas. */
   #doneWithOne(): void {
     if (--this.#waiting > 0) return;
     const { nodeContext, changes } = this.#options;

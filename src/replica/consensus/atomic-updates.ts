@@ -1,11 +1,10 @@
 /**
- * The proposer's entry point: atomic updates by per-key consensus (docs/internals/consensus.md).
- * There is no leader, so any node can coordinate an
- * update. An update passes admission control, waits in the queue of each of its records (key-queues.ts), and is applied by a Paxos round
- * (round.ts).
+ * The proposer's entry point: atomic updates by per-key consensus (docs/internals/consensus.md). There is no leader, so any node can
+ * coordinate an update. An update passes admission control, waits in the queue of each of its records (key-queues.ts), and is applied by a
+ * Paxos round (round.ts).
  *
- * A key that has never had an atomic update pays nothing for consensus. After its first one, its replicas refuse plain writes with `AGREED`
- * (A3), so plain writes also come here (W6), until the key is deleted and its tombstone is purged.
+ * Keys that never get an atomic update have no consensus overhead. After a key's first atomic update, its replicas refuse plain writes with
+ * `AGREED` (A3), so plain writes also come here (W6), until the key is deleted and its tombstone is purged.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -126,7 +125,8 @@ export class AtomicUpdates implements Agreement {
     const { config, clock, observer, nodeClock } = this.#nodeContext;
     const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
     const beganAtMs = clock.monotonicNow();
-    // An earlier attempt may be a plain write that waits in a hint. The ballot must be higher, so that it is not adopted after its retry.
+    // An earlier attempt may be a plain write that is still stored as a hint. The ballot must be higher, so that the hint can't overwrite
+    // the retry later.
     for (const attempt of request.retryOf ?? []) nodeClock.observe(attempt);
     let problem = this.#problemWith(request.key);
     for (const key of request.keys ?? []) problem ??= this.#problemWith(key);
@@ -244,7 +244,10 @@ export class AtomicUpdates implements Agreement {
     return (await this.#agree(ofOneKey({ key, decide }), 'settling')).kind === 'done';
   }
 
-  /** Resolves a transaction's write intent by a rewrite. Returns whether an accept quorum holds the result. */
+  /**
+   * Resolves a transaction's write intent by a round that rewrites the key's value unchanged. Returns whether an accept quorum holds the
+   * result.
+   */
   async #replaceIntent(key: Uint8Array): Promise<boolean> {
     const { siblingKeys } = this.#nodeContext;
     // If the key keeps siblings, merging the siblings replaces the intent.

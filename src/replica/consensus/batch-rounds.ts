@@ -32,7 +32,7 @@ export async function runRounds(batch: Batch<PendingUpdate>, options: RoundOptio
     else for (const change of batch.pending) change.needsPrepare = true;
     if (end === 'failed' || batch.isFree) break;
     if (end === 'unfinished') {
-      // Keep other nodes off the records during a slow change function: taking a lease twice extends it.
+      // Keep other nodes off the records during a slow change function: the first call acquires the leases, the second extends them.
       for (const key of records) options.leases.note(key);
       await options.leases.take(records, (leases ??= new Map()), onKept);
       await options.leases.take(records, leases, onKept);

@@ -1,6 +1,6 @@
 /**
  * Applies a batch of updates, in order, to the base versions of their records (P2). The result is the next version of each record, and the
- * outcome that each client gets once those versions are chosen.
+ * outcome that each client gets once those versions are chosen. A record's base is its newest version at the start of the round.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -30,7 +30,7 @@ export interface Part {
 /** A record after all updates of the round. */
 export interface DecidedPart {
   readonly part: Part;
-  /** Whether the record differs from its base by more than its dot. */
+  /** Whether the record differs from its base in anything but its dot (version id). */
   readonly isChanged: boolean;
   readonly record: StoredRecord;
   /** Pages that the record adds to its tree. */
@@ -48,7 +48,10 @@ export interface DecidedChange {
 export interface Decided {
   readonly changes: readonly DecidedChange[];
   readonly parts: readonly DecidedPart[];
-  /** Whether this is a transaction: it uses several records and changes at least one, so it must commit through a ledger. */
+  /**
+   * Whether this is a transaction: it uses several records and changes at least one, so it must commit through a ledger (the key that
+   * stores transaction records).
+   */
   readonly isTransaction: boolean;
 }
 
@@ -162,8 +165,8 @@ function stateOf(states: States, name: string): KeyState {
 }
 
 /**
- * Deduplicates retries (P4): the outcome of an update if an earlier attempt, by this request or an earlier one, was or may have been
- * applied.
+ * Deduplicates retries (P4): returns the update's outcome if an earlier attempt was, or may have been, applied. That attempt may belong to
+ * this request or to an earlier one.
  */
 function earlierOutcome(change: PendingUpdate, states: States): Outcome | undefined {
   let isForgotten = false;
@@ -199,7 +202,10 @@ function fateOfRetry(attempt: Dot, promised: Promised, { purpose }: PendingUpdat
   return isOverwritten ? 'took-effect' : fate;
 }
 
-/** The outcome when the history is too short (P4). It lists no attempts, because another retry could not find them either. */
+/**
+ * The outcome when the key's version history no longer reaches back to an earlier attempt (P4). It lists no attempts, because another retry
+ * could not find them either.
+ */
 const forgotten: Outcome = {
   kind: 'unknown',
   code: 'QUORUM_NOT_MET',
@@ -259,7 +265,7 @@ function apply(
   return { kind: 'done', answer, dot: only === undefined ? dot : only.dot, acknowledged: required, required };
 }
 
-/** An identifier for the stored values of these records. A rewrite does not change it. */
+/** An identifier for the stored values of these records. It stays the same when a round rewrites the values unchanged. */
 function versionOf(states: readonly KeyState[], nowMs: number): string {
   const names = states.map(({ promised: { newest } }) =>
     newest === undefined || readsAsDeleted(newest, nowMs) ? 0 : historyAfter(newest, true).ancestors[0],

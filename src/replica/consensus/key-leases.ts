@@ -77,8 +77,8 @@ async function ask(
   const result = await unlessSilent(nodeContext, keeper, asked);
   if (result.kind === 'turn') return result.isWanted ? 'after others' : 'at once';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'none';
-  // Skip this keeper until it has either been marked down or replied again. RPCs that were cancelled by a change of members or settings say
-  // nothing about the keeper.
+  // Skip this lease keeper (the replica that grants the lease) until it has either been marked down or replied again. RPCs that were
+  // cancelled by a change of members or settings say nothing about the keeper.
   if (!calls.isOver) leases.silentPeers.set(keeper, clock.monotonicNow() + config.timing.peerDownAfterMs);
   return 'at once';
 }

@@ -2,8 +2,8 @@
  * Per-key queues of the updates that this node coordinates. An update waits in the queue of each of its records. The queues are only an
  * optimization, since concurrent rounds of one node would refuse each other. Safety comes from Paxos alone.
  *
- * - At the end of a tick, every update starts that is at the head of all its queues, if none of them is locked. Updates with a common
- *   record form one batch (`Batch`), which shares a round.
+ * - At the end of a tick, an update starts if it is at the head of all its queues and none of them is locked. Updates with a common record
+ *   form one batch (`Batch`), which shares a round.
  * - A record whose replicas are down must not block other records. So a batch of several records unlocks its queues after a short time, and
  *   an update that waits for a slow batch lets later updates pass in its other queues.
  */

@@ -106,7 +106,7 @@ export class KeyState {
   /** When the value was written, if the last update changed only its expiry (W5). */
   #valueWritten: HlcTime | undefined;
 
-  /** `pages` are those of the base, if it is a tree. */
+  /** `pages`: the B+tree pages of the version that the prepare phase returned, if that version is a tree. */
   constructor(promised: Promised, nowMs: number, pages?: TreePages) {
     const { newest, isUnreadable = false } = promised;
     this.promised = promised;
@@ -134,7 +134,10 @@ export class KeyState {
     return this.#dot;
   }
 
-  /** When a client last wrote the key, even if that was a delete. An absent key may have been written up to its eviction cutoff. */
+  /**
+   * When a client last wrote the key, even if that was a delete. For an absent key, returns the eviction cutoff, since an evicted write
+   * could be that recent.
+   */
   get #lastWritten(): HlcTime {
     if (this.#isChanged && this.#dot !== undefined) return this.#written ?? this.#dot;
     return this.#newest === undefined
@@ -170,7 +173,7 @@ export class KeyState {
   }
 
   /**
-   * The next version as a record, and the pages that it adds. `transaction` is the ballot, if this is a transaction that also changes other keys.
+   * The next version as a record, and its new pages. `transaction` is set only if a transaction changes several keys, and is its ballot.
    */
   record(
     key: TokenKey,
@@ -203,7 +206,10 @@ export class KeyState {
     return { ...history, written, valueWritten, lastTransaction: transaction ?? history.lastTransaction };
   }
 
-  /** The content of the next version under this dot, and the pages that it adds. If no update wrote the key, that is the base's content. */
+  /**
+   * The next version's content and new pages; `dot` is its version id. If no update changed the key, the content is that of the version
+   * that the prepare phase returned.
+   */
   write(
     token: Token,
     dot: Dot,

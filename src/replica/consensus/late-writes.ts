@@ -1,4 +1,7 @@
-/** Adoption (W4): merges a late plain write from a hint into the base of a round. See core/consensus/late-write.ts. */
+/**
+ * Incorporates a plain write that arrives late, from a hint, into the version on which a Paxos round builds (its base). See
+ * core/consensus/late-write.ts, and rule W4 in docs/internals/consensus.md.
+ */
 
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import type { Checksum } from '../../core/crc32.ts';
@@ -14,7 +17,7 @@ import type { NamedKey } from './pending-update.ts';
 /** Returns `promised` unchanged if the write is superseded. */
 export function withLateWrite(promised: Promised, late: StoredRecord, checksum: Checksum): Promised {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = promised;
-  // The key may have joined a key group of the same name since the write.
+  // Since the write, the key's record may have become the record of a key group with the same name.
   if (isUnreadable || (base !== undefined && holdsGroup(base))) return promised;
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
@@ -28,7 +31,10 @@ export function withLateWrite(promised: Promised, late: StoredRecord, checksum: 
   return { ...promised, newest: encodeRecord(fields, checksum) };
 }
 
-/** The before image of an absent key in an intent (C3). It keeps out late writes that an evicted delete had replaced. */
+/**
+ * A tombstone at the eviction cutoff, which a write intent uses as the before image of an absent key (C3). The key's real tombstone may
+ * have been evicted, and late writes older than that delete must still lose.
+ */
 export function tombstoneAtCutoff(
   { source: key }: NamedKey,
   { cutoffMs = 0 }: Promised,

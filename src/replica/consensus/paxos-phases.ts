@@ -1,6 +1,7 @@
 /**
- * The proposer's RPCs for the two Paxos phases. Prepare collects promises from a quorum of the key's replicas. Accept
- * asks the replicas to store the version derived from the base. Requests that are ready at the same time share one RPC to each peer.
+ * The proposer's RPCs for the two Paxos phases. Prepare collects promises from a quorum of the key's replicas. Accept asks the replicas to
+ * store the version derived from the base, which is the newest version in those promises. Requests that are ready at the same time share
+ * one RPC to each peer.
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -23,7 +24,7 @@ import { quorumSizes, graceAfterRefusal, type QuorumSizes } from './quorum-sizes
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
 export interface Promised {
   readonly newest: StoredRecord | undefined;
-  /** The highest stability floor in the quorum. */
+  /** The highest stability floor (tombstone GC watermark) in the quorum. */
   readonly floorMs: number;
   /** The highest eviction cutoff in the quorum, for a key in a cache (C1). */
   readonly cutoffMs?: number;

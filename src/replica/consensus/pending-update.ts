@@ -29,9 +29,9 @@ export interface NamedKey extends TokenKey {
  *
  * - `request`: a client asked for it.
  * - `plain write`: the replicas refused a plain write (W6). It counts as done if a later plain write has overwritten it.
- * - `ledger`: it adds a transaction record to a ledger, or removes one.
+ * - `ledger`: it adds or removes an entry of a ledger (a key that stores transaction records).
  * - `resolve intent`: it resolves a transaction's intent.
- * - `settling`: it clears promises that other proposers abandoned, or adopts a late write.
+ * - `settling`: it clears promises that other proposers abandoned, or incorporates a plain write that arrived late.
  */
 export type Purpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 'settling';
 
@@ -40,7 +40,7 @@ export interface WantedUpdate {
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
   readonly timeoutMs: number;
-  /** A plain write from a hint, which the round adopts unless it is superseded. Only for `settling`. */
+  /** A plain write from a hint, which the round incorporates unless it is superseded. Only for `settling`. */
   readonly late?: StoredRecord | undefined;
   /** Called once. `written` is the chosen version, if the update is done and its round had a single record. */
   readonly onOutcome: (outcome: Outcome, written?: StoredRecord) => void;

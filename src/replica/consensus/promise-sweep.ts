@@ -2,13 +2,14 @@
  * A background task that clears promises whose proposer has crashed or given up. A replica with such a promise refuses lower ballots until
  * it gets a later version, so repair can't update it either (A4).
  *
- * The first live replica clears the promise by a rewrite of the key. The other replicas wait longer, and act only in case the first replica
- * does not know of the promise.
+ * The first live replica clears the promise by a Paxos round that rewrites the key's value unchanged. The other replicas wait longer, and
+ * act only in case the first replica does not know of the promise.
  *
- * A promise is simply removed if this node is no replica of the key, if the key keeps siblings, or if its consensus does not run in this
+ * A promise is simply removed if this node is not a replica of the key, if the key keeps siblings, or if its consensus does not run in this
  * region.
  *
- * When keys move to another home region, their replicas clear the promises immediately, and each reports when it has none left.
+ * When keys move to another home region (the region that runs their consensus), their replicas clear the promises immediately, and each
+ * reports when it has none left.
  */
 
 import { formatDot } from '../../core/record/dot.ts';

@@ -16,7 +16,7 @@ export function quorumSizes({ n, r, w }: NodeConfig['quorum']): QuorumSizes {
   return { toPrepare: Math.max(majorityOf(n), n - w + 1), toAccept: Math.max(majorityOf(n), w, n - r + 1) };
 }
 
-/** This many replicas include one from every prepare quorum, so no round can miss a plain write that they have taken. */
+/** A set of this many replicas intersects every prepare quorum, so no round can miss a plain write that they have stored. */
 export function plainWriteQuorum(quorum: NodeConfig['quorum']): number {
   return quorum.n - quorumSizes(quorum).toPrepare + 1;
 }

@@ -2,19 +2,19 @@
  * One Paxos round for a batch of updates, on one record or several. Each record is a CASPaxos register (Rystsov, "CASPaxos: Replicated
  * State Machines without logs", 2018). Rule ids refer to docs/internals/consensus.md.
  *
- * 1. Get the base. The fast path uses this node's own copies (accept-batch.ts). Otherwise, or once the fast path has failed, the round
- *    prepares its ballot for each record, and takes the highest version in the prepare quorum (P1).
+ * 1. Get the base, the version on which the updates build. The fast path uses this node's own copies (accept-batch.ts). Otherwise, or once
+ *    the fast path has failed, the round prepares its ballot for each record, and takes the highest version in the prepare quorum (P1).
  * 2. Apply the updates to the base (decide.ts).
  * 3. Send accepts under the ballot (P2). A replica that has promised a higher ballot refuses, so at most one of two competing proposers
  *    succeeds.
  *
- * A single write commits. For one record it is the accept of that record. A transaction first writes an intent to each record
- * (core/record/write-intent.ts), and commits by adding its transaction record to a ledger, which is itself an update of one record
- * (transactions/transaction-ledgers.ts). A batch that changes nothing rewrites the current values (P3): if every rewrite is chosen, all those values
- * existed at one moment.
+ * The commit point is always a single write. For one record, it is that record's accept. A transaction first writes an intent to each
+ * record (core/record/write-intent.ts), and commits by adding its transaction record to a ledger (a key that stores such records). That
+ * commit is itself an update of one record (transactions/transaction-ledgers.ts). A batch that changes nothing rewrites the current values
+ * (P3): if every rewrite is chosen, all those values existed at one moment.
  *
  * An accept that missed its quorum may still be chosen. The next round looks for it in the history of the base (P4,
- * core/record/history.ts). If it is there, its outcomes stand and nothing is applied twice.
+ * core/record/history.ts). If it is there, its outcomes are reported and nothing is applied twice.
  */
 
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -89,7 +89,7 @@ export class Round {
   readonly #nodeContext: NodeContext;
   /** A local copy is an intent, which the round must replace even if nothing changes. */
   #hasIntentCopy = false;
-  /** Records whose local copies would not keep plain writes out after a crash. Their promises must go to disk (F6). */
+  /** Records whose local copies would not make this replica refuse plain writes after a crash. Their promises must go to disk (F6). */
   #unguarded: NamedKey[] | undefined;
 
   constructor(options: RoundOptions, batch: Batch<PendingUpdate>) {
@@ -117,9 +117,9 @@ export class Round {
         if (mode !== 'fast') await reserving;
         else if (!(await this.#isSoonOnDisk(reserving))) return 'needs prepare';
       }
-      // A prepared round reserves dots for a full batch, since more updates may join during the prepare phase.
+      // A prepared round reserves dots (version ids) for a full batch, since more updates may join during the prepare phase.
       ballot = this.#mint(copies === undefined ? replicaLimits.changesPerRound : changes.length, mode);
-      // The stability floor must stay below writes that may still arrive.
+      // The stability floor (the tombstone GC watermark) must stay below the timestamps of writes that may still arrive.
       writesUnderWay.begin(ballot.dot.wallMs);
       return await this.#carryOut(copies ?? (await this.#prepare(records, ballot.dot)), ballot);
     } catch (error) {
@@ -273,7 +273,10 @@ export class Round {
     return parts;
   }
 
-  /** Handles a failed prepare. The record is contended, or too few replicas are up: in that case its unsent updates fail immediately. */
+  /**
+   * Handles a failed prepare. The record is contended, or too few replicas are up: in that case updates that have sent no proposal yet fail
+   * immediately.
+   */
   #onRefused(key: NamedKey): void {
     const { holdersOf, leases, ownersOf } = this.#options;
     leases.note(key);
@@ -355,7 +358,8 @@ export class Round {
       // An intent can't have an unreadable value as its before image.
       if (own.length > 1) change.fail(unreadable());
       change.isSolitary = true;
-      // Earlier attempts can be looked up only in a readable version. If all replicas refused them, this ballot's promises keep them out.
+      // Earlier attempts can be looked up only in a readable version. If all replicas refused them, this ballot's promises prevent them
+      // from being accepted later.
       if (parts.length > 1 || change.isSettled || change.attempts.some(({ isRefused }) => !isRefused))
         return false;
       change.attempts = [];

@@ -1,6 +1,7 @@
 /**
- * The first segments of the keys in key groups. These keys have no index slots, so their groups are read: all named ones, and
- * those of tags up to a limit. Keys lie in order within a group, so each branch takes one look-up, however many keys it has.
+ * Lists the branches (first key segments, such as `user:`) of the keys in key groups. These keys are not in the storage index, so the
+ * groups themselves are read: all groups configured by prefix, and a limited number of hash-tag groups. A group is sorted by key, so each
+ * branch takes one lookup, however many keys it has.
  */
 
 import { segmentEnd, type BranchCount, type BranchList } from '../../core/key-branch.ts';
@@ -13,9 +14,9 @@ import { sumOfBranches } from '../requests/coordinate-branches.ts';
 import type { GroupRead, GroupScanOptions } from './group-scan.ts';
 import type { GroupTree } from './group-tree.ts';
 
-/** Groups of tags that are read: each takes a quorum read. */
+/** The maximum number of hash-tag groups to read. Each takes a quorum read. */
 const tagsMax = 1_000;
-/** Look-ups in all groups together: a few milliseconds. */
+/** The maximum number of lookups in all groups together. They take a few milliseconds. */
 const lookUpsMax = 5_000;
 
 /** Never rejects: the list is incomplete if a group can't be read. */
@@ -61,7 +62,10 @@ async function branchesOf(group: GroupRead, nowMs: number, budget: { lookUps: nu
   return { branches, isComplete: true };
 }
 
-/** The branch of the key at a position, with its keys from there on; undefined if that key has none, or has expired. */
+/**
+ * The branch of the key at position `rank`, with the number of its keys from that position on. Undefined if that key has expired or belongs
+ * to no branch.
+ */
 function branchAt(tree: GroupTree, rank: number, nowMs: number): BranchCount | undefined {
   const [first] = tree.keysAfter(rank, 1);
   if (first === undefined || (first.expiresAtMs !== 0 && first.expiresAtMs <= nowMs)) return undefined;

@@ -4,8 +4,8 @@
  * 1. Once the compatibility level allows it, the groups in the nodes file are copied to the cluster record. A new cluster gets them
  *    together with its level (members/level-rise.ts).
  * 2. Keys that are stored outside of their groups are migrated (outside-keys.ts), while clients are served.
- * 3. Once all writes from before the groups have arrived, and another scan finds no such key, the cluster record marks the groups as
- *    complete. From then on no node looks for keys outside of their groups.
+ * 3. Once all writes that were issued before the groups were enabled have reached their replicas, and another scan finds no such key, the
+ *    cluster record marks the groups as complete. From then on no node looks for keys outside of their groups.
  */
 
 import type { SharedSettings } from '../../core/config.ts';
@@ -30,7 +30,7 @@ export interface GroupIntakeOptions {
   readonly wanted: readonly string[];
   readonly outside: Pick<OutsideKeys, 'takeIn'>;
   readonly isFirst: () => boolean;
-  /** Whether all writes from before the groups have arrived. */
+  /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
   readonly isSettled: () => Promise<boolean>;
   /** Whether this disk has unreadable keys, which no scan lists. */
   readonly hasUnreadable: () => Promise<boolean>;
@@ -69,7 +69,7 @@ export class GroupIntake {
     if (!wasSettled && this.#cleanUnder === settings) return replicaLimits.intakeRestMs;
     const outside = await this.#takeAllIn({ isSettled: wasSettled });
     this.#cleanUnder = outside === Infinity ? undefined : settings;
-    // Applies only while the settings stay the same: other settings may put other keys outside.
+    // Mark the groups as complete only if the settings are unchanged: under other settings, other keys may need migration.
     if (outside === 0 && wasSettled && groups !== undefined) await this.#set({ wholeGroups: groups }, record);
     return outside === Infinity ? replicaLimits.intakeRestMs : replicaLimits.intakePauseMs;
   }

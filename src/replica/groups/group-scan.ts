@@ -41,7 +41,7 @@ export interface GroupScanOptions {
   readonly read: (group: Uint8Array, options: RequestOptions) => Promise<GroupRead>;
 }
 
-/** A record of a page, and its group if it has one. */
+/** One record of a scan page, and its keys if the record holds a key group. */
 interface ReadEntry {
   readonly entry: KeyEntry;
   readonly group: GroupRead | undefined;
@@ -98,7 +98,7 @@ export class GroupScan {
     return { kind: 'page', entries, next: page.next };
   }
 
-  /** Reads the groups among some records. */
+  /** Reads the contents of those entries that are key groups. */
   async #readEach(
     entries: readonly KeyEntry[],
     { client, timeoutMs }: ScanRequest,
@@ -115,7 +115,7 @@ export class GroupScan {
   }
 }
 
-/** Groups are only ever added. */
+/** Groups are never removed, so comparing their number is enough. */
 function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter): boolean {
   return before?.hasTags === now.hasTags && before.tokens.length === now.tokens.length;
 }

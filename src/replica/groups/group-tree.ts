@@ -1,14 +1,14 @@
 /**
  * The keys and values of a key group, stored as one consensus value: a tree ordered by key.
  *
- * An entry has the expiry of its key, and as its value
+ * Each tree entry stores its key's expiry. The entry's value has this layout (a dot is a version id):
  *
  *   0  u48  dot of the last change: wall milliseconds
  *   6  u16  counter
  *   8  u8   length of the actor
  *   9  u8   length of the content type
- *  10  u8   flags: 1 the key may lie outside of the group as well (outside-keys.ts), 2 a write time follows
- *  11       from level 5, for a value from outside: u48 · u16 time at which it was written
+ *  10  u8   flags: 1 the key may also be stored outside of the group (outside-keys.ts), 2 a write time follows
+ *  11       since compatibility level 5, for a migrated value: its original write time (u48 · u16)
  *           actor, content type, value
  *
  * A large collection has its own trees inside the entry (core/pages/page.ts), with the other fields beside them. So renaming, copying or
@@ -45,10 +45,10 @@ const takenInMs = 1;
 const noValue = new Uint8Array(0);
 
 export interface ChangedAt {
-  /** The version that the record becomes. */
+  /** The id of the record's next version. */
   readonly dot: Dot;
   readonly nowMs: number;
-  /** Whether a key may lie outside of the group as well; undefined if none does. */
+  /** Whether a key may also be stored outside of the group; undefined once the migration is complete. */
   readonly mayBeOutside?: ((key: Uint8Array) => boolean) | undefined;
   /**
    * Keys that had no value when they were read, so deletes of them are skipped. A script of a queue has many of these.
@@ -77,7 +77,7 @@ export interface CopiedPart {
   readonly entries: readonly Entry[];
 }
 
-/** A key of a group in a list. */
+/** One key in a listing of a group. */
 export interface ListedKey {
   readonly key: Uint8Array;
   readonly expiresAtMs: number;
@@ -95,7 +95,7 @@ export class GroupTree {
     if (held === undefined) return new GroupTree(PageTree.of([], noPages, limits));
     const [tree] = held.trees ?? [];
     if (held.contentType === groupType && tree !== undefined) return new GroupTree(tree);
-    // The value from before the group becomes its first key.
+    // A value that was stored under the group's name before groups were enabled becomes the group's first key.
     const empty = tree?.removeRange(0, tree.length) ?? PageTree.of([], noPages, limits);
     return new GroupTree(empty.put(entryOf(record, held, held.dot)));
   }
@@ -184,7 +184,7 @@ export class GroupTree {
       edits.set(keyText(keyBytes(key)), { key, entry });
     }
     if (!isChanged) return { kind: 'keep' };
-    // A delete of a missing key also counts as a change: it keeps out an earlier write that is still in flight.
+    // A delete of a missing key also counts as a change: it must win over an earlier write that is still in flight.
     const tree = this.#tree.edit([...edits.values()]);
     return changeTo(tree);
   }

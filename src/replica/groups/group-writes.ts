@@ -3,7 +3,7 @@
  *
  * If a client pipelines writes of a key, the last write must win. So each client's writes to a group run in order, and other clients don't
  * wait for them. While keys may still be stored outside of their groups, all writes to a group run in order: otherwise a write that must
- * first look outside would finish late, and win.
+ * first migrate its key would finish late, and overwrite a later write.
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -40,7 +40,7 @@ export interface GroupWritesOptions {
 
 type QueuedWrite = WriteRequest & { readonly queuedAtMs: number };
 
-/** For each write, the version that it made, or the newer one that it found. */
+/** For each write, the dot (version id) of the version that it created, or of the newer version that superseded it. */
 type Dots = readonly Dot[];
 
 export class GroupWrites {
@@ -152,7 +152,8 @@ function dotBefore({ wallMs, counter, actor }: Dot): Dot {
 }
 
 /**
- * For an imported write that must have no effect, because the key was written or deleted since the client read it: the version to report.
+ * An imported write must have no effect if the key was written or deleted since the client read it. In that case, returns the version to
+ * report.
  */
 function newerThan(write: WriteRequest, heldOf: HeldKeys): Dot | undefined {
   const { options } = write;

@@ -45,7 +45,7 @@ export interface Told<Answer> {
 interface GroupOfRequest {
   readonly record: Uint8Array;
   readonly doubts: OutsideDoubts;
-  /** Keys that had no value when they were last read. A resumed change function reads each key only once. */
+  /** Keys that had no value when they were last read. A change function that pauses and resumes reads each key only once. */
   readonly absent: Set<Uint8Array>;
 }
 

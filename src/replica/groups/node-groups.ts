@@ -39,7 +39,7 @@ export class NodeGroups extends GroupedKeys {
   readonly #options: NodeGroupsOptions;
   readonly #keys: GroupKeys;
   readonly #intake: BackgroundTask;
-  /** In monotonic time. */
+  /** When the group settings were last applied, in monotonic time. */
   #beganAtMs = 0;
 
   constructor(options: NodeGroupsOptions) {
@@ -77,7 +77,7 @@ export class NodeGroups extends GroupedKeys {
     return this.#options.node.messages.keyNews.changeTogether(request, (told) => super.changeTogether(told));
   }
 
-  /** Keys that are read count as used. */
+  /** Also records the keys that are read as recently used. */
   override async readTogether(request: Parameters<NodeApi['readTogether']>[0]): Promise<ReadTogether> {
     const read = await super.readTogether(request);
     if (read.kind !== 'read') return read;
@@ -85,8 +85,8 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /**
-   * Applies a late write to the group that its key has joined since, unless the key was written or deleted there. Resolves to whether the
-   * write is settled, which is always true for a key without a group.
+   * Applies a write that arrived late, after its key joined a group, unless the key has since been written or deleted in the group.
+   * Resolves to whether the write has been dealt with, which is always true for a key without a group.
    */
   replay(write: StoredRecord): Promise<boolean> {
     const group = this.groupOf(write);
@@ -122,7 +122,7 @@ export class NodeGroups extends GroupedKeys {
     await this.#intake.stop();
   }
 
-  /** Whether all writes from before the groups have arrived. */
+  /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
   async #isSettled(): Promise<boolean> {
     const { clock, file, node } = this.#options;
     // The maximum time that a write and its hints may be in flight.

@@ -2,19 +2,19 @@
  * Migrates keys that were written before their key group was configured, and are still stored "outside", in records of their own. A key is
  * migrated when a client uses it, or by `group-intake.ts`.
  *
- * A key may be outside if its group lacks it, or has it flagged. The migration works like this:
+ * A key may be outside if its group lacks it, or if its entry has the `mayBeOutside` flag. The migration works like this:
  *
  * 1. A key that is in neither place has no value.
  * 2. Otherwise the group stores a marker that the key is being migrated.
  * 3. The outside value is rewritten in place, so that no atomic update from before the group can take effect later.
- * 4. The value replaces the marker. A slower attempt finds another marker or none, and stops.
+ * 4. The value replaces the marker. A concurrent, slower migration then finds its marker gone, and stops.
  * 5. The key is deleted outside.
  *
  * Before a key is removed from its group, it is deleted outside, even if nothing is stored there: a write from before the group may still
  * be in flight. So an old value never reappears.
  *
- * A migration is not an update. The entry in the group and the tombstone outside both keep the value's write time, so a late write from a
- * hint replaces the value in both places (`replay`). The entry alone would not be enough: it may expire without a trace.
+ * A migration does not count as a new write. The entry in the group and the tombstone outside both keep the value's write time, so a late
+ * write from a hint replaces the value in both places (`replay`). The entry alone would not be enough: it may expire without a trace.
  */
 
 import { countWithin, equalBytes } from '../../core/bytes.ts';
@@ -46,7 +46,7 @@ import type { ClientRequests, KeyRequest } from '../requests/client-request.ts';
 import type { Refusal } from '../requests/version-check.ts';
 import type { ChangedAt, GroupTree, KeyPlace } from './group-tree.ts';
 
-/** A node's requests on whole records, which are unaware of groups. */
+/** Requests on whole records, below the layer that implements key groups. */
 export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
   readonly requests: ClientRequests;
   readonly changeRecords: NodeApi['changeTogether'];
@@ -78,8 +78,8 @@ export class OutsideKeys {
 
   /**
    * Migrates a key. Resolves to undefined once it has no value outside of its group, or to a refusal. `ends` means that the key is about to
-   * be removed from the group, or that no late write is left: the outside record is then always deleted. Otherwise a late write that the
-   * group lacks stays outside until its replay.
+   * be removed from the group, or that no more late writes can arrive: the outside record is then always deleted. Otherwise a late write
+   * that the group lacks stays outside until `replay` applies it.
    */
   async takeIn(group: Uint8Array, key: Uint8Array, ends = false): Promise<Refusal | undefined> {
     const first = await this.#options.read({ key });
@@ -97,8 +97,8 @@ export class OutsideKeys {
   }
 
   /**
-   * Applies a late write to the group, if the group has an older value of its key. Resolves to whether the write is settled. A round on the
-   * key's own record must have seen the write first, because a key that the group lacks is migrated from there.
+   * Applies a late write to the group, if the group has an older value of its key. Resolves to whether the write has been dealt with. A
+   * round on the key's own record must have seen the write first, because a key that the group lacks is migrated from there.
    */
   async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
     const key = keyOf(write);
@@ -106,7 +106,7 @@ export class OutsideKeys {
     const replacement = (tree: GroupTree, dot: Dot): Change => {
       if (write.tombstone) return this.#without(tree, key, dot);
       const value = heldOf(write.version, undefined);
-      // compat(level 4): the entry has no write time, so its version must carry that time.
+      // compat(level 4): the entry has no write time, so the timestamp of its version id serves as the write time.
       if (!this.#options.records.storesWriteTimes()) return tree.takenIn(key, value, dot);
       return tree.takenIn(key, { ...value, dot }, dot, written);
     };
@@ -153,7 +153,7 @@ export class OutsideKeys {
     const problem =
       content !== undefined ? await this.#copyTrees(group, key, takenInAs, found.record) : undefined;
     if (problem !== undefined) return problem;
-    // Clients know the value by its version, so it keeps that.
+    // Keep the value's version id, since clients use it to identify the value.
     const value = content && { ...content, dot: last.answer ?? content.dot };
     const written = records.storesWriteTimes() ? found.record && writtenOf(found.record) : undefined;
     const replaced = await this.#change<Pick<KeyPlace, 'written'>>(group, (tree, dot) => {
@@ -246,7 +246,7 @@ export class OutsideDoubts {
   /** Registers the changed keys that may be outside. Returns `mayBeOutside` for `GroupTree.changed`. */
   onChange(tree: GroupTree, changes: readonly KeyChange[]): ChangedAt['mayBeOutside'] {
     if (this.#isWhole) return undefined;
-    // Only a delete outside clears the flag: where a read has found nothing, a hinted write may still arrive.
+    // Only a delete of the outside record clears the flag: even if a read found nothing there, a hinted write may still arrive.
     const mayBeOutside = (key: Uint8Array): boolean =>
       this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside;
     // An old value outside must not reappear when the key is deleted, or when the whole group expires with it.

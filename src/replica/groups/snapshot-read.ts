@@ -1,7 +1,6 @@
 /**
- * Reads a consistent snapshot of keys in any number of records (T7 in docs/internals/consensus.md).
- * A request need not name all its keys in advance.
- * An unknown key is treated like a missing page: all records are read again, and the request reruns.
+ * Reads a consistent snapshot of keys in any number of records (T7 in docs/internals/consensus.md). A request need not name all its keys in
+ * advance. When it accesses a key that has not been read, all records are read again, and the request reruns.
  */
 
 import { isValueOf } from '../../core/record/history.ts';

@@ -7,7 +7,7 @@
  * A new cluster has no earlier release to roll back to. So it waits only briefly for members that have never started, and its key groups
  * are enabled together with the level, before any of their keys is written.
  *
- * The cluster gets its id (`core/ring/cluster-id.ts`) with the rise, or later, once the missing members have started.
+ * The cluster id (`core/ring/cluster-id.ts`) is assigned when the level is raised, or later if some members have not started yet.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -32,7 +32,7 @@ export interface LevelRiseOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly observer: Observer;
-  /** The cluster id that this node has from a peer, although its record has none. */
+  /** The cluster id that this node has adopted from a peer, while its own cluster record has none. */
   readonly adoptedId: () => string | undefined;
   /** The highest level that both a member and this node support; undefined while the member is unreachable. */
   readonly spokenBy: (member: NodeId) => number | undefined;
@@ -111,7 +111,7 @@ export class LevelRise {
     return lacksId(record) && record.members.every(({ id }) => spokenBy(id) !== undefined);
   }
 
-  /** The next version, with an id; the same record unless an id is due. */
+  /** The next version of the record, with a cluster id. Returns `record` unchanged if no id is due. */
   identified(record: ClusterRecord): ClusterRecord {
     return this.isIdDue(record) ? this.#withId(withNextVersion(record)) : record;
   }
@@ -131,7 +131,7 @@ export class LevelRise {
     return members.map(({ id }) => id).filter((id) => (spokenBy(id) ?? unheard) <= level);
   }
 
-  /** True if the reachable members are founding a new cluster, and form a majority. */
+  /** True if the reachable members are bootstrapping a new cluster, and form a majority. */
   #isFounding(record: ClusterRecord): boolean {
     const { isNew } = this.#options;
     const { version, members } = record;

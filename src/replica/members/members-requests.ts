@@ -65,7 +65,7 @@ export class MembersRequests implements MembersApi {
     const { config, membership, program, spokenBy, isUp, silentMs, conditionOf } = this.#options;
     const told = await membership.askAll();
     const { version, members, owners } = this.record;
-    // A report for an earlier cluster record refers to other partitions.
+    // Ignore a report from an earlier epoch: its count refers to another partition assignment.
     const toFetch = (id: NodeId): number | undefined => {
       const condition = conditionOf(id);
       return condition?.epoch === version ? condition.toFetch : undefined;
@@ -88,7 +88,7 @@ export class MembersRequests implements MembersApi {
     return removed.map((member) => {
       const { id } = member;
       const condition = conditionOf(id);
-      // A member learns of its removal when it serves this version.
+      // A member learns of its removal when it switches to this version of the cluster record.
       const isTold = isUp(id) && condition?.epoch === version;
       return {
         member,
@@ -191,7 +191,7 @@ export class MembersRequests implements MembersApi {
         "these settings are shared by all regions, and can't change while there is more than one region",
       );
     }
-    // This time separates all existing timestamps from later ones.
+    // This time is later than every timestamp that this node has seen.
     const nowMs = stampedMs() + 1;
     return await membership.change((record) => {
       if (from !== undefined && JSON.stringify(from.settings) !== JSON.stringify(record.settings))

@@ -2,7 +2,7 @@
  * Consensus on the cluster record (members, partition owners and shared settings), and this node's switch to each new version.
  *
  * Any member may propose the next version. A majority of the members that own partitions decides, by single-decree Paxos for each version.
- * Votes are on disk before they are sent (core/ring/ballot.ts). There is neither a leader nor a log. A member that is behind fetches the
+ * Votes are persisted before they are sent (core/ring/ballot.ts). There is neither a leader nor a log. A member that is behind fetches the
  * record from the peer that mentioned a later version.
  *
  * A rebalance completes automatically: once all new owners have fetched their data, some member proposes a version without the former
@@ -60,7 +60,7 @@ export interface MembershipOptions {
   readonly observer: Observer;
   readonly calls: () => Pick<RemoteCalls, 'askOne'>;
   readonly isUp: (node: NodeId) => boolean;
-  /** The generation of a peer's disk, as it introduced itself. */
+  /** The generation (random id) of a peer's disk, as reported in its handshake. */
   readonly diskOf: (peer: NodeId) => string | undefined;
   readonly conditionOf: (node: NodeId) => NodeCondition | undefined;
   readonly spokenBy: LevelRiseOptions['spokenBy'];
@@ -70,9 +70,9 @@ export interface MembershipOptions {
   readonly groups?: readonly string[] | undefined;
   /** The version of this program, for operators. */
   readonly program?: string | undefined;
-  /** Moves the node to a new record. `save` must resolve before the node serves it. */
+  /** Switches the node to a new cluster record. `save` must resolve before the node serves requests under that record. */
   readonly serve: (record: ClusterRecord, save: () => Promise<void>) => Promise<void>;
-  /** An edit that another region or a move of a home region makes necessary; undefined if there is none. */
+  /** The edit, if any, that is due because of another region, or because keys are moving to another home region. */
   readonly editOfRegions?: (record: ClusterRecord) => RecordEdit | undefined;
   /** See `Store.forgetFloors`. */
   readonly forgetFloors?: () => Promise<void>;
@@ -98,7 +98,7 @@ export class Membership {
   #taking: Promise<void> | undefined;
   /** This node's proposals run sequentially, since concurrent proposals would outbid each other. */
   #proposing: Promise<unknown> = Promise.resolve();
-  /** Aborted as soon as this node serves another version. */
+  /** Aborted as soon as this node switches to another version of the record. */
   #superseded = new AbortController();
   /** When this node switched to the current version, in monotonic time. */
   #servedSinceMs = Number.NEGATIVE_INFINITY;
@@ -163,7 +163,7 @@ export class Membership {
     }
   }
 
-  /** A peer has shown that it serves a later version. */
+  /** Fetches the cluster record from a peer that uses a later version. */
   hearOfLater(peer: NodeId): void {
     if (this.#asking.has(peer)) return;
     this.#asking.add(peer);
@@ -173,9 +173,9 @@ export class Membership {
   }
 
   /**
-   * Handles a peer that rejects this node as unknown, and serves `recordVersion`. If that is a later version, this node was removed while
-   * it was unreachable, and exits. But it continues while it reaches a majority of the members that it knows: a peer that dropped all those
-   * members without a majority belongs to another cluster.
+   * Handles a peer that rejects this node as unknown, and whose cluster record has version `recordVersion`. If that is a later version,
+   * this node was removed while it was unreachable, and exits. But this node keeps running while it reaches a majority of the members that
+   * it knows: a peer that dropped all those members without a majority belongs to another cluster.
    */
   unknownTo(peer: NodeId, recordVersion: number): void {
     if (recordVersion <= this.#latest.version) return;
@@ -186,8 +186,8 @@ export class Membership {
   }
 
   /**
-   * Handles the removal of this region by another region. A majority of the members shuts the whole region down by the next version of the
-   * record (`RegionPeers.dueEdit`). Without a majority this node exits alone.
+   * Handles the removal of this region by another region. A majority of the members shuts the whole region down by choosing the next
+   * version of the record (`RegionPeers.dueEdit`). Without a majority this node exits alone.
    */
   givenUpBy(region: string): void {
     this.#endUnlessTogether(this.#endOfRegion(region));
@@ -217,19 +217,19 @@ export class Membership {
   }
 
   /**
-   * Proposes the record that `edit` derives from the current one, and resolves once this node serves it. Runs `edit` again if another
-   * change won. Rejects with the errors of `edit`, and with `NO_MAJORITY`.
+   * Proposes the record that `edit` derives from the current one, and resolves once this node has switched to it. Runs `edit` again if
+   * another change won. Rejects with the errors of `edit`, and with `NO_MAJORITY`.
    */
   async change(edit: RecordEdit): Promise<ClusterRecord> {
     const { config, clock, random } = this.#options;
     const beganMs = clock.monotonicNow();
     const isLate = (): boolean => {
       const { recordRoundsMsMax } = replicaLimits;
-      // While other changes succeed, this one has a chance too.
+      // A successful competing change shows that a majority is available, so it restarts the timeout.
       const aliveMs = Math.max(beganMs, this.#servedSinceMs);
       return clock.monotonicNow() >= Math.min(aliveMs + recordRoundsMsMax, beganMs + changeMsMax);
     };
-    // A later attempt, by this node or another member, may complete an attempt that had no outcome.
+    // The records proposed so far. A proposal with an unknown outcome may still be chosen in a later round, by any member.
     const tried = new Set<string>();
     for (let failures = 0; ; failures++) {
       let [startMs, { signal }] = [beganMs, this.#superseded];
@@ -243,7 +243,7 @@ export class Membership {
       if (this.#stopping.signal.aborted) throw this.#stoppedEarly();
       if (isLate()) throw this.#withoutMajority(this.#record);
       if (signal.aborted) failures = 0;
-      // Another member is about to succeed, and needs as long as this attempt took. A higher ballot would undo its work.
+      // Back off: a competing proposer needs about as long as this attempt took, and a higher ballot would preempt it.
       const attemptMs = 1 + clock.monotonicNow() - startMs;
       const pauseMs = Math.min(
         config.timing.requestTimeoutMs,
@@ -272,7 +272,7 @@ export class Membership {
     return isServed && tried.has(recordText(decided)) ? this.#record : undefined;
   }
 
-  /** Makes all members that can be reached serve a record without a vote. */
+  /** Makes all reachable members switch to a record, without a vote. */
   async impose(record: ClusterRecord): Promise<ClusterRecord> {
     await this.#spread(this.#record, withFormerNodes(this.#record, record));
     return this.#record;
@@ -314,7 +314,7 @@ export class Membership {
       });
   }
 
-  /** Resolves once this node serves the latest version that it knows. */
+  /** Resolves once this node has switched to the latest version that it knows. */
   #learn(record: ClusterRecord): Promise<void> {
     if (record.version > this.#latest.version) this.#latest = record;
     this.#taking ??= this.#take()
@@ -445,7 +445,7 @@ export class Membership {
     return reply.kind === 'record' ? reply : undefined;
   }
 
-  /** Sends the record to all members, including those that have left, and resolves once this node serves it. */
+  /** Sends the record to all members, including those that have left, and resolves once this node has switched to it. */
   async #spread(base: ClusterRecord, record: ClusterRecord): Promise<void> {
     const awaited = (base.removed ?? []).filter(({ id }) => this.#options.isUp(id));
     const ids = new Set([...base.members, ...awaited, ...record.members].map(({ id }) => id));
@@ -502,8 +502,8 @@ export class Membership {
       if (gone !== undefined) return here((present) => left(present, gone.id));
       const done = record.removed?.find(({ id }) => this.#isAwaitedNoMore(id));
       if (done !== undefined) return here((present) => awaitedNoMore(present, done.id));
-      // A replaced disk has no vote until the record names it, which any new version does. A record that still follows
-      // the nodes file is left as it is.
+      // A member whose disk was replaced can't vote until the record names the new disk, which every new version does. No new version is
+      // proposed while the record is still derived from the nodes file.
       const isMember = record.members.some(({ id }) => id === voter.id);
       const lacksVote = !record.followsFile && isMember && !isEntitled(record, voter);
       return lacksVote ? here(withNextVersion) : undefined;
@@ -512,7 +512,7 @@ export class Membership {
       const condition = conditionOf(id);
       return condition?.epoch === version && condition.toFetch === 0;
     });
-    // The next members must be able to decide on later changes.
+    // The members of the new placement must have a live majority, so that they can decide on later changes.
     return areDone && canDecide(next, isUp) ? here(finished) : undefined;
   }
 

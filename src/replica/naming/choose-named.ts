@@ -1,9 +1,10 @@
 /**
  * Decides which node is advertised (the "named" node) to clients that want a single address (docs/decisions/0050-one-node-is-named.md).
  *
- * This is no leader election: every node takes writes, so nodes that disagree for a moment lose nothing. Each node gossips its choice,
- * and the highest term wins. The named node stays while any reachable node sees that it is healthy, so neither a node that returns
- * nor one broken link moves clients. Otherwise a node with a quorum names the first healthy node, in the next term.
+ * This is not a leader election: every node takes writes, so nodes that disagree for a moment lose nothing. Each node gossips its choice,
+ * and the highest term wins. The choice stays the same while any reachable node sees the named node as healthy. So clients are not
+ * redirected when another node comes back, or when a single link breaks. Otherwise a node with a quorum names the first healthy node, in
+ * the next term.
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
@@ -14,7 +15,10 @@ import type { Naming } from '../../protocol/messages.ts';
 export type Choice = Pick<Naming, 'term' | 'named' | 'seesNamed'>;
 
 export interface NamingView {
-  /** Each member, including this one. `node` is the node of which the member is a worker, or else the member's own id. */
+  /**
+   * Each member, including this one. `node` is the id of the node that runs the member as a worker, or else the member's own id. A member
+   * is fit if it can serve clients.
+   */
   readonly members: readonly { readonly node: NodeId; readonly isFit: boolean }[];
   /** The choices of the peers that are up. */
   readonly heard: readonly Choice[];

@@ -2,8 +2,8 @@
  * Keeps this node's choice of the named node, which is advertised to clients, up to date (`choose-named.ts`), and notifies peers and
  * frontends when it changes.
  *
- * The choice travels in the answers to heartbeats. Once a client has asked any node, each change is announced at once, by a
- * rumour about this node. Until then a cluster sends no additional message.
+ * The choice is piggybacked on heartbeat replies. Once a client has asked any node for the named node, each change is announced at once, by
+ * making all peers probe this node. Until then, no extra messages are sent.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -18,7 +18,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import { chooseFirst, chooseNamed, isConfirmed, noChoice, reachesQuorum } from './choose-named.ts';
 
 export interface NamingListener {
-  /** Another node is named, or none. */
+  /** Called when the named node changes; undefined means that there is none. */
   onNamed(named: NodeId | undefined): void;
   /** This node can't serve, and its clients should ask again. Repeated at each heartbeat while peers may still name it. */
   onUnfit(): void;
@@ -27,7 +27,7 @@ export interface NamingListener {
 /** The named node, as frontends see it. */
 export interface NamingApi {
   readonly clusterName: string;
-  /** The named node; undefined while this node knows no healthy one. Notes that this cluster has clients that ask. */
+  /** The named node; undefined while this node knows no healthy one. Also enables the immediate announcement of changes. */
   ask(): NodeId | undefined;
   /** Calls `onNamed` now, and at each change. */
   follow(listener: NamingListener): void;
@@ -51,7 +51,7 @@ export class NodeNaming implements NamingApi {
   #quorum:
     | { readonly placement: PlacementTable; readonly up: string; readonly isReached: boolean }
     | undefined;
-  /** Monotonic: until when peers may still send clients to this node, which has become unfit. */
+  /** Until when (in monotonic time) peers may still send clients to this node, although it can no longer serve them. */
   #shedsUntilMs = -Infinity;
   #cancelAnnouncement: CancelTimer | undefined;
   #onReviewed: (() => void) | undefined;
@@ -77,7 +77,7 @@ export class NodeNaming implements NamingApi {
     listener.onNamed(this.#named);
   }
 
-  /** The part of this node's condition for other members. */
+  /** The naming state that this node reports to its peers in heartbeats. */
   tell(): Pick<NodeCondition, 'naming'> {
     return this.#gossips ? { naming: this.#own } : {};
   }
@@ -90,7 +90,7 @@ export class NodeNaming implements NamingApi {
     for (const listener of this.#listeners) listener.onUnfit();
   }
 
-  /** Chooses again. Called whenever a peer has answered or gone. */
+  /** Recomputes the choice. Called whenever a peer has replied or gone down. */
   review(): void {
     if (this.#stage === 'stopped') return;
     const { lasting, tenure } = this.#parts();
@@ -156,7 +156,7 @@ export class NodeNaming implements NamingApi {
     return this.#parts().tenure.placement.level >= levelFor.naming;
   }
 
-  /** Walks over the partitions only when peers or owners have changed. */
+  /** Cached: scans the partitions only when the live peers or the placement have changed. */
   #reachesQuorum(members: ReadonlyMap<NodeId, unknown>): boolean {
     const { config, placement } = this.#parts().tenure;
     const up = [...members.keys()].join();
@@ -183,7 +183,10 @@ export class NodeNaming implements NamingApi {
   }
 }
 
-/** A peer without a choice has just started and is about to be fit. Counting it makes nodes that start together choose alike. */
+/**
+ * A peer without a choice has just started and will soon be able to serve. Counting it makes nodes that start together choose the same
+ * node.
+ */
 function countsAsFit(naming: Naming | undefined): boolean {
   // compat(level 4): earlier releases don't say whether they are fit.
   return naming?.named === undefined || naming.isFit;

@@ -134,7 +134,7 @@ export class KeyTracer {
       valueBytes: sibling.value.length,
       arrival: replica.arrivals.findWrite({ token: record.token, ...sibling.dot }),
     }));
-    // A record of joined siblings was created here, by the last of its writes.
+    // A record of merged siblings never arrived as a whole, so report the arrival of its latest sibling.
     const lastWrite = siblings
       .flatMap(({ arrival }) => arrival ?? [])
       .toSorted((left, right) => right.atWallMs - left.atWallMs)[0];

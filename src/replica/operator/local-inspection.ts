@@ -19,7 +19,7 @@ export class NodeInspection implements LocalInspection {
   readonly #checksum: Checksum;
 
   constructor(options: {
-    /** Members and owners may change. */
+    /** A function, because the membership and the placement can change. */
     readonly present: () => { readonly config: NodeConfig; readonly replica: Replica };
     readonly store: Store;
     readonly checksum: Checksum;

@@ -82,7 +82,7 @@ export class NodeOperator implements OperatorApi, CopiesWithOthers {
   async freezeLedgers(msMax: number): Promise<() => boolean> {
     const { replica, clock } = this.#options.present().nodeContext;
     const release = await replica.ledgerFreeze.begin(clock, msMax);
-    // If the placement has changed meanwhile, the freeze did not cover the current `Replica`.
+    // If the placement has changed meanwhile, the freeze of transaction commits did not cover the current `Replica`.
     return () => release() && this.#options.present().nodeContext.replica === replica;
   }
 }

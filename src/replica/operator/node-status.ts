@@ -72,7 +72,7 @@ export function problemOfStorage({ state, reason, slowCommitMs }: StoreStatus): 
   return { ok: false, code, message: reason };
 }
 
-/** The part of a node's condition that its store knows. */
+/** The storage-related fields of the status that a node reports in heartbeats. */
 export function conditionOfStore(
   store: Pick<Store, 'status' | 'homes'>,
 ): Pick<NodeCondition, 'takesRecords' | 'hasSlowDisk' | 'isMovingHomes'> {

@@ -1,8 +1,9 @@
 /**
  * Computes readiness: whether a read and a write with the configured quorums would succeed now, for every key.
  *
- * A read needs replicas that vouch for their partition. Fallbacks are excluded: they count only if they hold a hint, which can't be known
- * in advance. With a sloppy quorum, a write may count any writable node once. Peers report both abilities in their heartbeats.
+ * A read needs replicas that are authoritative ("vouch") for their partition, which means that they have lost no acknowledged write in it.
+ * Fallbacks are excluded: they count only if they hold a hint, which can't be known in advance. With a sloppy quorum, a write may count any
+ * writable node once. Peers report both abilities in their heartbeats.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -27,7 +28,10 @@ export interface ReadinessOptions {
   /** Why this node refuses all requests, or all writes; undefined when it does not. */
   readonly refusal: string | undefined;
   readonly writeRefusal: string | undefined;
-  /** The home region, if it is another region and is unreachable. It makes `write` false, but not `ready`. */
+  /**
+   * The home region (to which writes are forwarded), if it is remote and unreachable. This makes `write` false, and does not affect
+   * `ready`.
+   */
   readonly home?: string | undefined;
 }
 

@@ -2,15 +2,15 @@
  * Checks whether the cluster can spare this node now, for an operator who wants to restart, upgrade or drain it.
  *
  * It can if clients would not be affected:
- * - Every other member is up and reaches all other members, vouches for all its partitions, and can write to its disk without delay. After
- *   a restart some members may have connected to this node, but not to each other.
+ * - Every other member is up and reaches all other members, is authoritative for all its partitions (has lost no acknowledged write), and
+ *   can write to its disk without delay. After a restart some members may have connected to this node, but not to each other.
  * - Both quorums can still be met for every partition.
- * - No node has a hint older than a write can be in flight, since hints count toward W and may be the only copy of a write that a replica
- *   lacks. Steady writes do not delay the result, because their hints are recent.
+ * - No node has a hint older than the longest time that a write can be in flight. This matters because hints count toward W and may be the
+ *   only copy of a write that a replica lacks. Steady writes do not delay the result, because their hints are recent.
  *
  * Two nodes that check at the same time may both get a yes, so restart nodes one after the other.
  *
- * The check uses only the RPCs of heartbeats, anti-entropy and the stability floor, so members of other versions reply too.
+ * The check uses only the RPCs of heartbeats, anti-entropy and tombstone GC, so members of other versions reply too.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -121,7 +121,8 @@ export class SpareCheck {
       doubted += reply.states.filter(({ vouched }) => vouched !== 'yes').length;
     }
     const { reply, tookMs } = await report;
-    // The report waits for an fsync. That reveals a busy, slow disk whose node has not noticed it yet, or runs an earlier release.
+    // The report waits for an fsync. That reveals a slow disk even if the peer has not noticed it yet, or runs an earlier release that does
+    // not report it.
     if (tookMs > slowSyncMs) return [slowDisk];
     if (reply.kind !== 'floor-report') return [`${peer} does not answer`];
     const hints = this.#oldHintsOf(peer, reply.oldestHint);

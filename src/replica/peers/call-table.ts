@@ -48,7 +48,7 @@ export class CallTable<Call extends { readonly sequence: number }> {
     return calls.sort((left, right) => this.#ageOf(right) - this.#ageOf(left));
   }
 
-  /** How many numbers were given after this call's; they wrap around after 2^32. */
+  /** The number of sequence numbers issued since this call's, modulo 2^32. */
   #ageOf(call: Call): number {
     return (this.#sequence - call.sequence) >>> 0;
   }

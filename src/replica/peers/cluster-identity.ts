@@ -4,7 +4,6 @@
  * Members connect only if their ids are equal. So a node whose cluster record has no id (its disk is empty or restored, or it missed the
  * version that introduced the id) must adopt the id first. A peer's reply does not prove that its id is the right one, since addresses are
  * reused. The node adopts a member's id in two cases:
- * since addresses are reused. The node adopts the id of a member on one of two grounds:
  *
  * - The two nodes have met before: one remembers the disk generation of the other. Generations are random, like cluster ids.
  * - This node has never met that member, and each has reached the other at its configured address. A stale address works in one direction

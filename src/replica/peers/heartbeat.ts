@@ -1,6 +1,6 @@
 /**
- * Probes peers, as probe-schedule.ts decides. Each reply shows that the peer is alive, and carries its clock, its condition and the sum of
- * the partitions that both nodes own.
+ * Probes peers, as probe-schedule.ts decides. Each reply shows that the peer is alive, and carries its clock, its condition (status flags
+ * and progress counters) and the Merkle hash of the partitions that both nodes own.
  */
 
 import type { NodeId, Timing } from '../../core/config.ts';
@@ -53,7 +53,7 @@ export class Heartbeat {
     for (const peer of peers) this.probe(peer, rumours);
   }
 
-  /** Makes all live peers probe this node now. Needs a compatibility level with rumours. */
+  /** Makes all live peers probe this node now. Needs a compatibility level that supports rumours (gossiped requests to probe a node). */
   announce(): void {
     const { self, health, clock } = this.#options;
     const nowMs = clock.monotonicNow();

@@ -45,7 +45,7 @@ export class HedgePacing {
   }
 }
 
-/** The pacing of a node, which follows the usual latency of its peers. */
+/** Creates a node's hedging policy, whose delay tracks the usual latency of its peers. */
 export function hedgingOf(
   timing: { readonly hedgeAfterMs: number },
   peers: { readonly usualMsMax: number },

@@ -1,5 +1,5 @@
 /**
- * Joins several requests for one peer into one request, and splits the reply into the replies that each would have got. A replica handles
+ * Joins several requests for one peer into one request, and splits the reply into one reply for each original request. A replica handles
  * each key of a request independently, so joining changes no result.
  */
 
@@ -32,7 +32,10 @@ export interface JoiningTerms {
   readonly level: number;
 }
 
-/** Requests that are created together read the clock one after the other, so their times may differ by this much. */
+/**
+ * Timeouts and age limits that differ by at most this much count as equal: requests that are created together read the clock at slightly
+ * different times.
+ */
 const sameMs = 2;
 
 /** A traced request has its own span, so it is never joined. */

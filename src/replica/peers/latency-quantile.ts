@@ -1,10 +1,9 @@
 /**
- * A high quantile of recent latencies in one number: no history is kept and a sample costs a comparison.
+ * Estimates a high quantile of recent latencies. The state is a single number, and each sample costs one comparison.
  *
- * Stochastic approximation (Robbins and Monro 1951; cf. "frugal streaming", Ma, Muthukrishnan, Sandler
- * 2013): a sample above the estimate raises it, one below lowers it, in proportion to how rare each should
- * be. Steps are relative to the estimate, so it follows a change of load by a factor of ten within about a
- * hundred samples above it.
+ * Stochastic approximation (Robbins and Monro 1951; cf. "frugal streaming", Ma, Muthukrishnan, Sandler 2013): a sample above the estimate
+ * raises it by a large step, and a sample below lowers it by a small step. Steps are relative to the estimate, so it adapts to a tenfold
+ * rise in latency within about a hundred samples.
  */
 
 /** Share of samples that may exceed the estimate. */

@@ -1,5 +1,5 @@
 /**
- * Grants advisory leases on contended keys, which decide the node that runs the next round.
+ * Grants advisory leases on contended keys. The lease holder runs the next Paxos round.
  *
  * Proposers that prepare the same key at the same time keep refusing each other. So once a node has seen contention on a key, it asks the
  * first live replica for a lease before it prepares. Leases are only an optimization. Paxos alone keeps the key correct, even if a lease is
@@ -13,7 +13,7 @@ import { keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 
-/** When a node got its lease. `none`: it got no lease, and may ask again. */
+/** The result of a lease request. `none` means that the node got no lease, and may ask again. */
 export type LeaseGiven = 'at once' | 'after others' | 'none';
 
 interface WaitingNode {
@@ -21,7 +21,7 @@ interface WaitingNode {
   readonly tell: (given: LeaseGiven) => void;
 }
 
-/** An extended lease lasts this many times as long as a new lease. Its holder asks again well within that time. */
+/** An extended lease lasts this many times as long as a new lease. Its holder renews it well within that time. */
 const keptFactor = 4;
 /** A node that waits for an extended lease gets a reply after this time, which shows that this node is alive. */
 const toldAfterMs = 100;
@@ -82,8 +82,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * Releases a node's lease, unless that has expired. If the node is still waiting for the lease, it gets `none`: it has continued without
-   * a lease, or will ask again for another transaction.
+   * Releases a node's lease, unless that has expired. If the node is still waiting for the lease, it gets `none`: a node that releases
+   * while it waits has either continued without the lease, or will ask again for another transaction.
    */
   end(key: KeyBytes, node: NodeId): void {
     const name = keyText(key);

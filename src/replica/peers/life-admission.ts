@@ -1,16 +1,18 @@
 /**
- * Admits peers, and detects that this node's own disk was lost, rolled back or copied. A life is one incarnation of a node, from a start to
- * its exit (`core/node-life.ts`).
+ * Admits peers, and detects that this node's own disk was lost, rolled back or copied. A `NodeLife` identifies one incarnation of a node,
+ * from process start to exit (`core/node-life.ts`).
  *
- * - A peer is checked against the latest life that this node remembers of it, and against the maximum log length reported for that life.
- * - If a peer refuses this life and never admitted it, the peer knows a life that this disk does not: the disk was rolled back. The node
- *   must start another life, as a new actor that vouches for nothing (`onRolledBack`).
- * - If a peer refuses this life after admitting it, a second process has taken this node's id. The same holds if the other life stays
- *   present for longer than a dead process could. Two such processes would refuse each other for ever, so the refused process exits
- *   (`onIdInUse`).
+ * - A connecting peer is checked against its latest known incarnation, and against the longest log that this incarnation has reported.
+ * - If a peer rejects this incarnation without ever having accepted it, the peer has seen an incarnation that this disk has no record of:
+ *   the disk was rolled back. The node must restart with a new incarnation and actor id, and assume that every partition may have lost
+ *   writes (`onRolledBack`).
+ * - If a peer rejects this incarnation after accepting it, a second process has taken this node's id. The same holds if the peer keeps
+ *   seeing another incarnation as alive for longer than `idInUseGraceMs`. Two such processes would reject each other for ever, so the
+ *   rejected process exits (`onIdInUse`).
  *
- * This can't loop. A new life has a higher incarnation than both the node's previous life and the life that the peer knows, and a new disk
- * generation, so peers no longer compare it with the former log. If peers know different lives, the node skips past each of them once.
+ * The restarts can't loop. The new incarnation number exceeds both the previous number and the number that the peer knows. The disk
+ * generation is new too, so peers stop comparing the log's length with the former log. If peers remember different incarnations, the node
+ * restarts at most once for each.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -30,18 +32,18 @@ import type {
   PeerIdentity,
 } from '../../ports/transport.ts';
 
-/** Remembers the lives of peers; `storage/node-files/known-peers.ts` keeps them over restarts. */
+/** Remembers the latest incarnation of each peer; `storage/node-files/known-peers.ts` persists them across restarts. */
 export interface LifeMemory {
   known(peer: NodeId): LoggedLife | undefined;
-  /** Undefined when there is nothing to wait for. Never rejects. */
+  /** Resolves once the incarnation is stored. Returns undefined if there is nothing to wait for. Never rejects. */
   remember(peer: NodeId, life: LoggedLife): Promise<void> | undefined;
-  /** A peer's log has `entries` durable entries by now. `nowMs` is monotonic. */
+  /** Records that a peer's log now has `entries` durable entries. `nowMs` is monotonic time. */
   logReached(peer: PeerIdentity, entries: number, nowMs: number): void;
 }
 
 /** At most one of these callbacks is called, and only once. */
 interface OwnLifeEvents {
-  /** `known` is the life that the peer knows. This node's next life must come after it. */
+  /** `known` is the incarnation of this node that the peer remembers. The next incarnation number must be higher. */
   onRolledBack(by: NodeId, known: NodeLife): void;
   onIdInUse(reason: string): void;
 }
@@ -63,7 +65,7 @@ export class LifeAdmission implements Admission {
   readonly #inUseSinceMs = new Map<NodeId, number>();
   #hasTold = false;
 
-  /** Without options it remembers lives only in memory, and reports nothing about this node. */
+  /** Without options, incarnations are remembered only in memory, and no events about this node are reported. */
   constructor(options?: LifeAdmissionOptions) {
     this.#options = options;
     this.cluster = options?.cluster;
@@ -95,7 +97,7 @@ export class LifeAdmission implements Admission {
   refusedBy(peer: NodeId, { code, known }: LifeRefusal): void {
     if (this.#options === undefined || this.#hasTold) return;
     const { events, self } = this.#options;
-    // A peer that still sees this node's former life may report the id as in use, even after it has admitted this life.
+    // A peer that still sees this node's previous incarnation as alive may report the id as in use, even after accepting the current one.
     const isOfFormerLife = code === 'ID_IN_USE' && known.incarnation < self.incarnation;
     const hasMetAnother = this.#welcomedBy.has(peer) && !isOfFormerLife;
     const isTaken = hasMetAnother || (code === 'ID_IN_USE' && this.#isInUseForLong(peer));
@@ -103,7 +105,7 @@ export class LifeAdmission implements Admission {
       this.#hasTold = true;
       const met = code === 'ID_IN_USE' ? describeLife(known) : describeKnownLife(known, self);
       events.onIdInUse(
-        `another process runs as ${self.id}: this one is ${describeLife(self)}, and ${peer} has met ` +
+        `another process runs as ${self.id}: this process is ${describeLife(self)}, but ${peer} has seen ` +
           `${met}. Each node needs an id and a data directory of its own, and a copy of a data ` +
           'directory must not run beside the original',
       );
@@ -113,7 +115,10 @@ export class LifeAdmission implements Admission {
     }
   }
 
-  /** Peers consider a dead process present for a few seconds. If they refuse a life for longer, another process with this id is running. */
+  /**
+   * Peers consider a dead process alive for a few seconds. If they report the id as in use for longer, another process with this id is
+   * running.
+   */
   #isInUseForLong(peer: NodeId): boolean {
     const nowMs = this.#options?.monotonicNow() ?? 0;
     const sinceMs = this.#inUseSinceMs.get(peer) ?? nowMs;

@@ -2,19 +2,21 @@
  * Computes bounds on the time that a majority of the clocks shows (`core/time-bounds.ts`), from the readings in heartbeats. It does no I/O.
  *
  * Only the clocks of members that own partitions count, so a join changes nothing, and every node derives the same set from the cluster
- * record. The owners from before a move still count for a while, since majorities of two different sets need not share a clock.
+ * record. After a rebalance, the previous owners still count for a while, since majorities of two different sets need not share a clock.
  *
- * A reading remains an upper bound of its clock unless that clock steps forward, so `latestMs` can use old readings. It stops being a lower
- * bound if the clock is set back. So `earliestMs` uses fresh readings, and `latestMs` follows a step back only once no fresh reading can
- * predate the step. A node that no longer reaches a majority keeps its old readings, widened by the drift, but its lower bound never passes
- * a clock that it still reaches.
+ * An old reading, plus the time elapsed since, is still an upper bound on the peer's clock unless that clock jumps forward. So `latestMs`
+ * can use old readings. An old reading is no longer a lower bound if the clock is set back, so `earliestMs` uses fresh readings. When
+ * clocks are set back, `latestMs` decreases only once all readings from before the change have stopped counting as fresh.
+ *
+ * A node that no longer reaches a majority keeps using its old readings, widened by the maximum drift. Its lower bound then never exceeds
+ * any clock that it can still read.
  */
 
 import type { NodeId, Timing } from '../../core/config.ts';
 import { majorityBounds, type ClockReading, type TimeBounds } from '../../core/time-bounds.ts';
 import { driftMax, type ClockDifference } from './member-clocks.ts';
 
-/** How long the owners from before a move count. Leases with a TTL up to this are safe across any move. */
+/** How long the previous owners still count after a rebalance. Leases with a TTL up to this value are safe across any rebalance. */
 export const formerOwnersMs = 60_000;
 
 /** The clocks of this node at one moment. */
@@ -50,7 +52,7 @@ export class MajorityClock {
     this.#timing = timing;
   }
 
-  /** Follows the cluster record. Called once before the first reading. */
+  /** Applies the partition owners of a new cluster record. Must also be called once before the first reading. */
   setOwners(owners: Owners, monotonicMs: number): void {
     if (owners.hasSelf === this.#owners.hasSelf && owners.peers.join() === this.#owners.peers.join()) return;
     this.#former = this.#former.filter(({ untilMs }) => untilMs > monotonicMs);
@@ -60,12 +62,12 @@ export class MajorityClock {
     this.#cached = undefined;
   }
 
-  /** True if this node is an owner, or has a reading of one. */
+  /** True if this node owns partitions, or has a clock reading from a node that does. */
   get hasHeardOwner(): boolean {
     return this.#owners.hasSelf || this.#owners.peers.some((peer) => this.#differences.has(peer));
   }
 
-  /** Takes the latest reading of a peer's clock. */
+  /** Records the latest reading of a peer's clock. */
   told(peer: NodeId, difference: ClockDifference): void {
     // The earlier bounds lacked this clock, and so may be far too high.
     if (!this.#differences.has(peer)) this.#recent.length = 0;

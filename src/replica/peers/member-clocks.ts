@@ -1,14 +1,15 @@
 /**
- * The cluster time: the latest time that a majority of the members' clocks has reached. A single wrong clock is outvoted. Its node uses the
- * other clocks for timestamps and checks, and no member trusts its readings. This class does no I/O.
+ * The cluster time: the latest time that a majority of the members' clocks has reached. A single wrong clock is outvoted. The node with the
+ * wrong clock uses the cluster time instead, for timestamps and checks. This class does no I/O.
  *
  * Each heartbeat reply carries the peer's wall clock. The peer read it between the request and the reply, so its offset from this node's
  * monotonic time lies between two bounds, which further replies narrow (Marzullo and Owicki 1983). The offset stays valid while the peer is
  * down. This node's own clock is used unchanged, unless it lies outside the range that the other clocks allow.
  *
- * All clocks may also have been ahead together, and have issued timestamps that later versions must exceed. So each member's maximum
- * reading is remembered if it is in the future. Such a reading is accepted if a majority of clocks has shown it, or if two members have
- * issued or accepted it as a timestamp: the replicas of a key may be the only members that still know of that time.
+ * All clocks may also have been ahead together and then been set back. New versions must still exceed the timestamps issued meanwhile. So
+ * each member's highest reading is remembered if it lies in the future. A future time is accepted if a majority of the clocks has shown it,
+ * or if two members have issued or accepted it as a timestamp. Two are enough because a key's replicas may be the only members that still
+ * know of that time.
  */
 
 import type { Clock } from '../../ports/clock.ts';
@@ -75,7 +76,7 @@ export class MemberClocks {
       const driftMs = driftMax * (nowMs - before.atMs);
       const narrowedLeastMs = Math.max(leastMs, before.leastMs - driftMs);
       const narrowedMostMs = Math.min(mostMs, before.mostMs + driftMs);
-      // Bounds that exclude each other mean that the peer's clock was set meanwhile.
+      // Disjoint intervals mean that the peer's clock was adjusted since the previous reading, so only the new interval is kept.
       if (narrowedLeastMs <= narrowedMostMs) [leastMs, mostMs] = [narrowedLeastMs, narrowedMostMs];
     }
     const difference = { leastMs, mostMs, askedAtMs, atMs: nowMs };
@@ -128,7 +129,10 @@ export class MemberClocks {
     if (wallMs > (this.#stamped.get(peer) ?? 0)) this.#stamped.set(peer, wallMs);
   }
 
-  /** The highest future reading that is accepted. This node's own clock has shown `ownMs`, and its highest timestamp is `stampedMs`. */
+  /**
+   * The highest future time that is accepted. `ownMs` is the highest reading of this node's own clock, and `stampedMs` its highest
+   * timestamp.
+   */
   reachedMs(ownMs: number, stampedMs = 0): number {
     const byClocks = Math.max(this.#reachedLowMs, Math.min(ownMs, this.#reachedHighMs));
     if (this.#stamped.size === 0) return byClocks;

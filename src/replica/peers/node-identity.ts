@@ -1,14 +1,14 @@
 /**
  * The identity of this process in the cluster. It has three parts:
  * - The node's id.
- * - Its life: an incarnation and a random number (`core/node-life.ts`). The incarnation increases at every start, and is on disk before it
- *   is used, so replies to an earlier incarnation are ignored.
- * - Its actor, the name in its dots: the id and the generation of its disk. A node that lost its disk gets a new generation, so it never
- *   mints an existing dot again.
+ * - Its `NodeLife`, which identifies this run of the process: an incarnation number and a random number (`core/node-life.ts`). The
+ *   incarnation increases at every start, and is on disk before it is used, so replies to an earlier incarnation are ignored.
+ * - Its actor, the writer name in the version ids (dots) that it creates. It consists of the node id and a random generation id of the
+ *   disk. A node that lost its disk gets a new generation, so it never mints an existing dot again.
  *
  * Peers also check the length of the log within a generation: a disk that was rolled back has a shorter log. The incarnation is a plain
  * counter, not derived from a clock. So a node that returns with an old or empty disk has no higher incarnation than its peers have seen,
- * and they notice. Such a node starts its `nextLife` after the incarnation that they know, under a new generation.
+ * and they notice. Such a node calls `nextLife`, which picks a higher incarnation than the peers know, and a new generation.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -102,9 +102,9 @@ export class NodeIdentity {
   }
 
   /**
-   * Starts a new life after a life that a peer knows and this disk does not. It gets a higher incarnation, and a new actor, since the old
-   * actor may have minted dots that this disk has no record of. Peers will expect only the current log, of `logEntries` entries. Durable
-   * when it resolves. After the call, this identity saves nothing more.
+   * Starts a new incarnation, because a peer remembers an incarnation (`known`) that this disk has no record of. The node gets a higher
+   * incarnation number and a new actor, since the old actor may have minted dots that this disk has no record of. Peers will expect only
+   * the current log, of `logEntries` entries. Durable when it resolves. After the call, this identity saves nothing more.
    */
   async nextLife(known: NodeLife, logEntries: number): Promise<NodeIdentity> {
     this.#isOver = true;
@@ -156,8 +156,8 @@ export async function loadOwnState(disk: Disk, config: NodeConfig): Promise<Node
 }
 
 /**
- * The end of a sentence "it belongs to ...": the owner of the state, and the remedy. Undefined when the state
- * is this node's, or, without `id`, belongs to any node of the cluster.
+ * Describes a foreign data directory, as the continuation of "it belongs to ...": its owner, and the remedy. Undefined if the state belongs
+ * to this node or, if `id` is omitted, to any node of this cluster.
  */
 export function foreignOwnerOf(
   state: NodeState,

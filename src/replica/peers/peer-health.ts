@@ -2,10 +2,10 @@
  * The failure detector: decides which peers count as up. It only guides routing; liveness never changes who owns a key. It does no I/O, and
  * takes `nowMs` as an argument.
  *
- * A peer is up while it is connected and has not been silent for `peerDownAfterMs`. Every frame counts as a sign of life. Silence counts at
- * the earliest from one heartbeat before an unanswered probe, because in a large cluster two healthy nodes may exchange nothing for
- * seconds. A node whose own event loop has stalled does not count that time against its peers (cf. Lifeguard, Dadgar et al. 2017): their
- * messages may have arrived and be waiting unread.
+ * A peer is up while it is connected and has not been silent for `peerDownAfterMs`. Every frame counts as a sign of life. Silence counts
+ * only once a probe goes unanswered, and then from at most one heartbeat before that probe. The reason is that in a large cluster two
+ * healthy nodes may exchange nothing for seconds. A node whose own event loop has stalled does not count that time against its peers (cf.
+ * Lifeguard, Dadgar et al. 2017): their messages may have arrived and be waiting unread.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -16,7 +16,7 @@ interface PeerState {
   incarnation: number | undefined;
   connected: boolean;
   lastHeardMs: number | undefined;
-  /** The first probe since the peer was last heard. */
+  /** When the first probe was sent since the peer was last heard from. */
   probedAtMs: number | undefined;
   condition: NodeCondition | undefined;
 }
@@ -84,7 +84,7 @@ export class PeerHealth {
     return this.#peers.get(peer)?.probedAtMs !== undefined;
   }
 
-  /** For how long a peer has been silent since it was probed; 0 if it was not. */
+  /** How long the peer has left a probe unanswered; 0 if no probe is outstanding. */
   unansweredMs(peer: NodeId, nowMs: number): number {
     return nowMs - (this.#peers.get(peer)?.probedAtMs ?? nowMs);
   }
@@ -94,10 +94,7 @@ export class PeerHealth {
     if (state !== undefined) state.condition = condition;
   }
 
-  /**
-   * The condition that a peer last reported; undefined before its first report, and for
-   * peers that never send one.
-   */
+  /** The status (`NodeCondition`) that a peer last reported; undefined before its first report, and for peers that never send one. */
   conditionOf(peer: NodeId): NodeCondition | undefined {
     return this.#peers.get(peer)?.condition;
   }

@@ -140,7 +140,7 @@ export class PeerSuspicion {
     return this.#peers.get(peer)?.rank ?? 0;
   }
 
-  /** True if any peer has a rank above 0. Reads check this before they look at every peer. */
+  /** True if any peer has a rank above 0. If not, reads can skip ranking the peers. */
   get anyDemoted(): boolean {
     return this.#anyDemoted;
   }
@@ -162,7 +162,7 @@ export class PeerSuspicion {
     return this.#peers.get(peer)?.averageMs;
   }
 
-  /** Milliseconds within which all but a few percent of the answers of unsuspected peers come. */
+  /** The latency within which about 98% of the replies from non-suspect peers arrive, in milliseconds. */
   get usualMsMax(): number {
     return this.#quantile.valueMs;
   }

@@ -1,12 +1,14 @@
 /**
- * Decides which peers to probe at each heartbeat, and which rumours to spread (after SWIM, Das et al. 2002).
+ * Decides which peers to probe at each heartbeat, and which rumours to spread (after SWIM, Das et al. 2002). A rumour is a node id sent
+ * along with a probe; it asks the receiver to probe that node.
  *
- * A node probes its peers in rotation, a fixed number at each heartbeat, so idle traffic per node does not grow with the cluster. A
- * peer that leaves a probe unanswered is probed again at each heartbeat, and named in a rumour to all. A node whose own condition has
- * changed names itself.
+ * A node probes its peers in rotation, a fixed number at each heartbeat, so idle traffic per node does not grow with the cluster. A peer
+ * that leaves a probe unanswered is probed again at each heartbeat, and a rumour about it is sent to all peers. A node whose own status has
+ * changed sends a rumour about itself.
  *
- * A rumour only triggers a direct probe. Nothing relays requests, so "up" has to mean that this node reaches the peer; clocks, sums
- * and conditions are first-hand too. Where one heartbeat probes all peers, rumours add nothing and none is sent.
+ * A rumour only triggers a direct probe. Nothing relays requests, so "up" has to mean that this node reaches the peer; clock readings,
+ * Merkle hashes and status reports also come directly from the peer. If the cluster is so small that each heartbeat probes all peers,
+ * rumours add nothing and none is sent.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -25,7 +27,7 @@ export interface PeerView {
   isUp(peer: NodeId): boolean;
   /** Whether the peer has been silent since the last heartbeat's probe. */
   isOverdue(peer: NodeId): boolean;
-  /** Whether this node's condition has changed since the last heartbeat. */
+  /** Whether this node's status has changed since the last heartbeat. */
   readonly hasNews: boolean;
 }
 
@@ -37,7 +39,7 @@ export interface Probes {
 
 export class ProbeSchedule {
   readonly #self: NodeId;
-  /** Begins after this node, so that at each heartbeat all nodes get equally many probes. */
+  /** The peers in probing order. The order starts after this node's id, so that all nodes receive equally many probes per heartbeat. */
   #rotation: readonly NodeId[] = [];
   #next = 0;
   #probesAll = true;
@@ -89,7 +91,7 @@ export class ProbeSchedule {
   /** Takes a peer's rumours, and returns the nodes to probe at once. */
   hear(from: NodeId, rumours: readonly NodeId[]): readonly NodeId[] {
     const named = rumours.filter((node) => this.#rotation.includes(node));
-    // The answer to an earlier probe may be from before the news.
+    // Probe a sender that names itself even if a probe is outstanding: the reply to that probe may predate its status change.
     const toProbe = named.filter((node) => node === from || !this.#open.has(node));
     for (const node of named) if (node !== from) this.#open.set(node, { isRumoured: true });
     return toProbe;

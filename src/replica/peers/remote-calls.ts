@@ -81,7 +81,7 @@ export class RemoteCalls {
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
     /** Is notified of replies and timeouts. */
     readonly suspicion?: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'>;
-    /** A peer refuses requests of this epoch, because it serves a later one. */
+    /** Called when a peer refuses a request of this epoch because it is already in a later epoch. */
     readonly onBehind?: (peer: NodeId) => void;
   }) {
     this.#transport = options.transport;
@@ -287,7 +287,10 @@ function noTimer(): void {
   // No timer was started.
 }
 
-/** Heartbeats, and requests that clients wait for. Other requests may take long for good reasons. */
+/**
+ * True for heartbeats and for requests that clients wait for. Other requests may legitimately take long, so their timeouts don't count
+ * against the peer.
+ */
 function isForeground(kind: Request['kind']): boolean {
   return kind === 'put' || kind === 'claim' || isShortRead(kind);
 }

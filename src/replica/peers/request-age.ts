@@ -1,10 +1,10 @@
 /**
  * Measures how long ago a peer sent a message, without synchronized clocks. It does no I/O.
  *
- * Every message carries its sender's monotonic time. The difference to the receiver's time is a constant plus the transit time. The
- * smallest recent difference is taken as that of a message that never waited. Any excess is queueing delay: in the sender's queue, in the
- * network, or in this process while it stalled (one-way delay variation, as in LEDBAT, RFC 6817). So a node can recognise a request whose
- * sender has already timed out.
+ * Every message carries its sender's monotonic time. The receiver's time minus that value is a constant clock offset plus the transit time.
+ * The smallest recent difference is the baseline: that message is assumed not to have waited. Any excess is queueing delay: in the sender's
+ * queue, in the network, or in this process while it stalled (one-way delay variation, as in LEDBAT, RFC 6817). So a node can recognise a
+ * request whose sender has already timed out.
  *
  * The smallest difference is taken over this minute and the previous one, which tolerates clock drift. Ages up to 524 s can be measured; an
  * older message looks recent, and is served as usual.
@@ -17,7 +17,7 @@ export const ageErrorMs = 2 * tickMs;
 const tickMask = 0xffff;
 const windowMs = 60_000;
 
-/** A monotonic time as messages carry it. */
+/** Converts a monotonic time to the 16-bit tick count that messages carry. */
 export function tickOf(monotonicMs: number): number {
   return Math.floor(monotonicMs / tickMs) & tickMask;
 }

@@ -12,7 +12,7 @@ export function bitOf(channel: Uint8Array): number {
   return tokenOf(channel).low % bits;
 }
 
-/** A filter of another length lets everything pass. */
+/** A filter of unexpected length, such as `allChannels`, matches every channel. */
 export function hasBit(filter: Uint8Array, bit: number): boolean {
   return filter.length !== bits / 8 || ((filter[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
 }
@@ -20,7 +20,7 @@ export function hasBit(filter: Uint8Array, bit: number): boolean {
 /** The filter of a node that has a pattern subscription. */
 export const allChannels = new Uint8Array(0);
 
-/** Counts the subscribed channels of each bit. */
+/** Counts the subscribed channels that hash to each bit. */
 export class ChannelCounts {
   readonly #counts = new Uint32Array(bits);
 

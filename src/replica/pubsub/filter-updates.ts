@@ -25,7 +25,7 @@ export class FilterUpdates {
     this.#options = options;
   }
 
-  /** The peer has sent a message that this node's filter excludes. */
+  /** Called when the peer has sent a message that this node's filter excludes. */
   onUnwanted(bit: number): void {
     if (this.#waiting === undefined && (this.#sent === undefined || hasBit(this.#sent, bit)))
       void this.#sendAll([]);
@@ -42,7 +42,7 @@ export class FilterUpdates {
     });
   }
 
-  /** The connection has closed, and the peer has forgotten the filter. */
+  /** Called when the connection has closed. The peer discards the filter then. */
   end(): void {
     this.#isOver = true;
   }

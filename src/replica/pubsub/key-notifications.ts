@@ -43,25 +43,25 @@ export interface KeyNewsListener {
   onGap(): void;
 }
 
-/** Learns which keys clients of this node use. */
+/** Is notified of the keys that this node's clients read. */
 export interface UsedKeysListener {
-  /** False while it wants no key at all. */
+  /** False while the listener is not interested in any key. */
   readonly wantsAny: boolean;
   /** True if the listener needs to know when this key was used last. */
   wants(key: KeyBytes): boolean;
-  /** A client has read the version of this dot. */
+  /** Called when a client has read the key. `dot` identifies the version that it read. */
   onUse(key: KeyBytes, dot: Dot): void;
 }
 
-/** A changed key, with one character for each byte, and its expiry. */
+/** A changed key (as a Latin-1 string) and its expiry; null if the key was deleted. */
 type Changed = readonly [key: string, expiresAtMs: number | null];
 
 interface News {
   readonly node: string;
   readonly incarnation: number;
   /**
-   * A sequence number. It counts the messages with changes, including this one, and every gap: a period without notifications, or a change
-   * that was not reported.
+   * A sequence number. It increases with each message that contains changes, including this one. It also skips a value to signal a gap: a
+   * period without notifications, or a change that was not reported.
    */
   readonly number: number;
   readonly wants: boolean;
@@ -186,7 +186,7 @@ export class KeyNews {
     const uses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
     const note = (name: Uint8Array, dot: Dot): void => {
       const key = keyBytes(name);
-      // The bytes may belong to a request, whose buffer is used again.
+      // Copy the key: its bytes may belong to a request buffer that is reused.
       if (usedKeys?.wants(key) === true) uses.set(keyText(key), { key: keyBytes(copyOf(name)), dot });
     };
     const outcome = await run({
@@ -198,7 +198,7 @@ export class KeyNews {
       },
     });
     if (outcome.kind !== 'refused') this.#tell(changed);
-    // A key that was just written needs no renewal.
+    // A key that was just written already counts as recently used.
     for (const [name] of changed) uses.delete(name);
     if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);
     return outcome;
@@ -241,7 +241,7 @@ export class KeyNews {
     }
   }
 
-  /** Only the periodic announcement of an interested node goes to all nodes. */
+  /** Sends the waiting changes to the interested nodes. Only an interested node's periodic announcement goes to all nodes. */
   #send(isBeat = false): Promise<number> {
     const changed = this.#waiting;
     this.#waiting = [];
@@ -289,7 +289,7 @@ export class KeyNews {
     const nowMs = this.#clock.monotonicNow();
     if (wants) {
       const wasWanted = this.isWanted;
-      // This node was silent for a while. The skipped number shows that to nodes that listened before.
+      // This node has sent no notifications for a while. Skip a sequence number, so that earlier listeners detect the gap.
       if (nowMs >= this.#wantedUntilMs) this.#number++;
       this.#wantedUntilMs = nowMs + wantedMs;
       this.#wantedBy.set(node, this.#wantedUntilMs);
@@ -306,7 +306,7 @@ export class KeyNews {
   }
 }
 
-/** Wraps keys, so that each value that is looked up is noted. */
+/** Wraps a key lookup function, so that `note` is called for each value that is found. */
 function noting<Held extends HeldKeys>(held: Held, note: (key: Uint8Array, dot: Dot) => void): Held {
   const noted = (key: Uint8Array): HeldValue | undefined => {
     const value = held(key);

@@ -96,7 +96,7 @@ export class KeyWatch {
     }
   }
 
-  /** Sends a peer that is up again the polls that it missed. */
+  /** Called when a peer is up again. Sends it the polls that could not be sent while it was down. */
   onPeerUp(peer: NodeId): void {
     const missed = this.#missed.get(peer) ?? [];
     this.#missed.delete(peer);
@@ -162,8 +162,8 @@ export class KeyWatch {
   }
 
   /**
-   * A poll stays pending after its last listener has left. Most watches are short, so only polls for a quiet key get a longer timeout:
-   * otherwise abandoned polls would pile up faster than they expire.
+   * A poll stays pending after its last listener has left. Most watches are short, so polls start with a short timeout, which is raised
+   * only if the key stays unchanged: otherwise abandoned polls would pile up faster than they expire.
    */
   #ask(
     watched: Watched,
@@ -210,7 +210,7 @@ export class KeyWatch {
     }
   }
 
-  /** The timeout of a poll for a quiet key. It grows with the number of watched keys. */
+  /** The timeout of a poll for a key that has stayed unchanged. It grows with the number of watched keys. */
   get #longPollMs(): number {
     const { watchMsMin, watchesPerSecond } = replicaLimits;
     return Math.max(watchMsMin, Math.ceil((1_000 * this.#watched.size) / watchesPerSecond));

@@ -1,10 +1,10 @@
 /**
  * Pub/sub between nodes: delivers a message from a publisher on any node to the subscribers on all nodes.
  *
- * A message goes to every peer that may have subscribers, and each peer delivers it to its own. A peer is skipped only if it has sent a
- * filter that excludes the channel, and it replaces that filter before it confirms a subscription (filter-updates.ts). Messages are never
- * stored or resent: a subscriber gets each at most once, and the messages of one node in the order in which they were published there.
- * While a peer is cut off, its subscribers miss the messages of other nodes.
+ * A message goes to every peer that may have subscribers, and each peer delivers it to its local subscribers. A peer is skipped only if it
+ * has sent a filter that excludes the channel, and the peer updates that filter before it confirms a subscription (filter-updates.ts).
+ * Messages are never stored or resent: a subscriber gets each at most once, and the messages of one node in the order in which they were
+ * published there. While a peer is cut off, its subscribers miss the messages of other nodes.
  *
  * Pub/sub involves no keys, so it continues during a placement change: its RPCs have no epoch.
  */
@@ -69,7 +69,7 @@ export interface MessagePeer {
 /** The state of one connection to a peer. */
 interface Sent {
   readonly incarnation: number;
-  /** The stream and number of the latest message. */
+  /** The stream (one per connection) and the sequence number of the latest message. */
   stream: number;
   number: number;
   /** True if the peer's latest answer is overdue: publishers then don't wait for the peer. */
@@ -257,7 +257,7 @@ export class MessageExchange implements MessagesApi {
       else sent.isSilent = result.kind === 'timeout';
       onEnd(result.kind === 'published' ? result.deliveries : undefined);
     });
-    // Only a message that was sent uses up a number, or the peer would wait for an unsent message.
+    // Only a message that was actually sent consumes a sequence number. Otherwise the peer would wait for a message that never comes.
     if (hasLeft) sent.number++;
   }
 
@@ -304,7 +304,7 @@ export class MessageExchange implements MessagesApi {
     return arrivals;
   }
 
-  /** Delivers the messages that wait for a missing one. */
+  /** Stops waiting for a missing message, and delivers the messages queued behind it. */
   #giveUp(arrivals: Arrivals): void {
     this.#stopTimer(arrivals);
     for (const next of arrivals.order.giveUp()) next();

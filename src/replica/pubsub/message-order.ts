@@ -2,10 +2,10 @@
  * Restores the order in which one peer sent its pub/sub messages, and drops duplicates.
  *
  * Connections keep the order of frames, except that small frames may overtake a large one. So an early message waits for the messages
- * before it. A broken connection may lose messages permanently. They are skipped, at the latest when the next stream starts.
+ * before it. A broken connection may lose messages permanently. They are skipped, at the latest when the next stream (connection) starts.
  */
 
-/** The place of a message, see `PublishRequest`. */
+/** The position of a message in its sender's order; see `PublishRequest`. */
 export interface MessagePlace {
   readonly stream: number;
   readonly number: number;

@@ -1,4 +1,4 @@
-/** Wires up the components whose RPCs continue across epochs: pub/sub and key watches. */
+/** Wires up the components whose RPCs continue across changes of the cluster configuration (epochs): pub/sub and key watches. */
 
 import type { NodeId } from '../../core/config.ts';
 import type { Token } from '../../core/ring/token.ts';

@@ -7,7 +7,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { RemoteCalls } from '../peers/remote-calls.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
-/** Names are text with a character for each byte. */
+/** Names are Latin-1 strings, with one character per byte. */
 export interface CensusQuestion extends Pick<SubscriptionsRequest, 'of' | 'names' | 'matching'> {
   /** The nodes whose subscribers count; all by default. */
   readonly at?: readonly string[] | undefined;

@@ -6,7 +6,9 @@ import type { ChannelMessage, SubscriptionKind } from '../../protocol/channel-me
 import { allChannels, ChannelCounts } from './channel-filter.ts';
 
 export interface Subscriber {
-  /** Receives a message, with the pattern if it matched one. Must not throw. A result of false does not count as a delivery. */
+  /**
+   * Receives a message, with the pattern if it matched one. Must not throw. If it returns false, the message is not counted as delivered.
+   */
   receive(message: ChannelMessage, pattern: Uint8Array | undefined): unknown;
 }
 
@@ -19,7 +21,7 @@ interface Subscribed {
 }
 
 export class Subscriptions {
-  /** The subscriptions of each kind, by name. Names are text with a character for each byte. */
+  /** The subscriptions of each kind, by name. Names are Latin-1 strings, with one character per byte. */
   readonly #byKind: Readonly<Record<ListenerKind, Map<string, Subscribed>>> = {
     channels: new Map(),
     patterns: new Map(),
@@ -29,12 +31,12 @@ export class Subscriptions {
 
   readonly #channels = new ChannelCounts();
 
-  /** The channels for which clients may have subscribed. */
+  /** A Bloom filter of the channels to which this node's clients have subscribed. */
   toFilter(): Uint8Array {
     return this.#byKind.patterns.size > 0 ? allChannels : this.#channels.toFilter();
   }
 
-  /** Whether `toFilter` has a bit. */
+  /** Whether this bit is set in the result of `toFilter`. */
   mayHave(bit: number): boolean {
     return this.#byKind.patterns.size > 0 || this.#channels.has(bit);
   }

@@ -1,6 +1,7 @@
 /**
- * When keys move here from another home region, tracks how many replicas of the former home this node has synced with since they stopped.
- * The last chosen versions are on a majority of those replicas, but perhaps not on the first one asked.
+ * When keys move to this region from their former home region, tracks how many replicas of that region this node has synced with since they
+ * stopped accepting updates. The last versions chosen by Paxos are on a majority of those replicas, but perhaps not on the first replica
+ * asked.
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';

@@ -1,12 +1,13 @@
 /**
- * Moves keys to another home region (core/ring/prefix-homes.ts). Each stage is a new version of one region's cluster record, which the
- * other region then copies. In between, the regions exchange no records, because their settings differ.
+ * Moves keys to another home region (core/ring/prefix-homes.ts). A key's home region is the region that runs its consensus and executes its
+ * writes. Each stage is a new version of one region's cluster record, which the other region then copies. Until it has copied that version,
+ * the regions exchange no records, because their settings differ.
  *
- * 1. The former home finishes the updates in flight, so that no intent is left.
- * 2. The former home stops: a replica that serves this cluster record makes no promise for the keys. Once a prepare quorum has stopped,
- *    nothing can be chosen there, and its clocks are past all earlier updates.
- * 3. The new home fetches the records that it lacks from a prepare quorum of the former home (region-anti-entropy.ts). It starts to serve the
- *    keys once an accept quorum of its own replicas has them.
+ * 1. The former home finishes the updates in flight, so that no write intent is left.
+ * 2. The former home stops: a replica that has switched to this cluster record makes no Paxos promise for the keys. Once a prepare quorum
+ *    has stopped, nothing can be chosen there, and its clocks are past all earlier updates.
+ * 3. The new home fetches the records that it lacks from a prepare quorum of the former home (region-anti-entropy.ts). It starts to serve
+ *    the keys once an accept quorum of its own replicas has them.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -35,7 +36,7 @@ export class HomeMoves {
     this.#options = options;
   }
 
-  /** The next edit of the cluster record that another region makes necessary; undefined if there is none. */
+  /** The next edit of the cluster record that is due because of a move, or of a change in another region; undefined if there is none. */
   dueEdit(record: ClusterRecord): RecordEdit | undefined {
     // Home regions keep moving even during a membership change.
     return this.#nextMove(record) ?? this.#options.peers.dueEdit(record);
@@ -59,8 +60,8 @@ export class HomeMoves {
   }
 
   /**
-   * Whether all live members serve this cluster record and have finished its stage of the move. They must include a quorum of each
-   * partition.
+   * Whether all live members have switched to this cluster record and have finished its stage of the move. They must include a quorum of
+   * each partition.
    */
   #isKnown({ version, members, owners }: ClusterRecord): boolean {
     const { isUp, conditionOf, config } = this.#options;

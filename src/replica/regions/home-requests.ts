@@ -1,11 +1,13 @@
 /**
- * Forwards client requests to the home region of their keys, and serves the requests that other regions forward here.
+ * Forwards client requests to the home region of their keys (the region that executes their writes), and serves the requests that other
+ * regions forward here.
  *
  * A request is forwarded whole, in its frontend's own encoding, and the same frontend runs it in the home region. So it takes one round
  * trip between regions, and reads all values locally. It is sent at most once. The receiving node ignores duplicates, and never forwards it
  * again: if the keys have moved to another region meanwhile, nothing is changed.
  *
- * When a node becomes unreachable, the outcome of requests to it is unknown, and its own requests are cancelled if they still wait.
+ * When a node becomes unreachable, the outcome of requests to it is unknown, and the requests that it forwarded here are cancelled if they
+ * are still waiting.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -34,7 +36,7 @@ export type HomeService = (content: Uint8Array, client: DistantClient) => Promis
 
 export interface HomeRequest {
   readonly service: string;
-  /** Any key of the request. Its replicas are asked first. */
+  /** Any key of the request. The request goes to a replica of this key if possible. */
   readonly key: Uint8Array;
   readonly content: Uint8Array;
   /** The default is long enough for all requests except blocking ones. */

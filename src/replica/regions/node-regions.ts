@@ -10,7 +10,10 @@ import type { NodeClock } from '../peers/node-clock.ts';
 import type { Tenure } from '../tenure.ts';
 import { RegionPeers } from './region-peers.ts';
 
-/** Components that are created later. The tenure is replaced with each cluster record. */
+/**
+ * Components that are created after `RegionPeers`, and so are looked up on use. Each new cluster record creates a new `Tenure`, which holds
+ * the components of that configuration epoch.
+ */
 export interface PresentParts {
   readonly membership: Pick<Membership, 'answer' | 'givenUpBy'>;
   readonly tenure: Pick<Tenure, 'answerRegion'>;

@@ -1,12 +1,13 @@
 /**
  * Anti-entropy between regions (see anti-entropy-session.ts): fetches the records that the other region has and this region lacks.
  *
- * One replica of each partition fetches for all, and passes the records on, so that one copy crosses between regions. It is the first
- * replica that is up, vouches for its data, reaches the other region, and can store records. A replica that is being rebuilt starts once it
- * needs nothing more from the replicas before it, and then has little left to fetch.
+ * For each partition, one replica fetches the records and forwards them to the other local replicas, so that only one copy crosses between
+ * regions. That is the first replica that is up, reaches the other region, can store records, and is authoritative ("vouches") for the
+ * partition, which means that it has lost no acknowledged write. A replica that is being rebuilt fetches from the other region too, but
+ * only after it has synced with the local replicas that precede it in this order. By then it has little left to fetch.
  *
- * Before keys move here, each replica syncs with a prepare quorum of their former home region. So each has the last versions that were
- * chosen there.
+ * Before keys move here, each replica syncs with a prepare quorum of their former home region. So each replica has the last versions that
+ * Paxos chose there.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -35,7 +36,7 @@ export interface RegionHealingOptions {
   readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
   readonly regions: Pick<RegionPeers, 'heard' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
   readonly health: Pick<PeerHealth, 'conditionOf'>;
-  /** The condition of this node. */
+  /** The status that this node reports in heartbeats. */
   readonly condition: () => NodeCondition;
   readonly arrivals: Pick<RegionArrivals, 'keep'>;
 }
@@ -117,7 +118,7 @@ export class RegionHealing {
       const up = region.ownersOf(partition).filter((owner) => regions.isUp(owner));
       const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
       if (former === undefined && !lookedFor.has(partition)) continue;
-      // To vouch again, this node needs replies from several replicas.
+      // To become authoritative again, this node needs replies from several replicas.
       const peer = former ?? up.find((owner) => vouching.needs(partition, owner)) ?? up[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
@@ -159,7 +160,8 @@ export class RegionHealing {
     const { config, clock, nodeClock, observer } = nodeContext;
     const incarnation = regions.incarnationOf(peer);
     const beganAtMs = clock.monotonicNow();
-    // The last versions of the former home must be old enough to be compared.
+    // A comparison skips recent versions, so it counts for the move only once the former home's last versions are old enough to be
+    // included.
     const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
     const isForHome = latestMs >= (this.#homes?.formerHomes.get(region.name) ?? Infinity);
     const session = new AntiEntropySession({

@@ -2,12 +2,12 @@
  * Stores records from another region on all their replicas here. The receiving node passes each record on to the other replicas, so that
  * only one copy crosses between regions.
  *
- * After keys have moved here, the other region may still write them until it learns of the move. Such late writes are not merged, but
- * adopted by a consensus round. A late write that is part of a multi-key transaction is dropped, because some of the transaction's keys may
- * have changed here.
+ * After keys have moved here, the other region may still write them until it learns of the move. Such late writes are not merged directly:
+ * a consensus round incorporates them. A late write that is part of a multi-key transaction is dropped, because some of the transaction's
+ * keys may have changed here.
  *
- * Intents are not stored. Their transaction record may arrive earlier or later, so a key could go back in time. Until an intent is
- * resolved, its key has the before image here.
+ * Write intents of transactions are not stored, because they arrive in no particular order relative to their transaction record, and a key
+ * could revert to an older value. Instead, the intent's before image is stored until the resolved version arrives.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -62,8 +62,8 @@ export class RegionArrivals {
   }
 
   /**
-   * Resolves once every live replica has replied. Late writes do not count as refused, since this region is complete without them: each
-   * comparison finds them again until a round has dealt with them.
+   * Resolves once every live replica has replied. Late writes do not count as refused, since this region is not missing data without them.
+   * Anti-entropy finds them again until a round has dealt with them.
    */
   async #store(arrived: readonly StoredRecord[], from: NodeId, pages?: readonly RunPage[]): Promise<Stored> {
     const { homes, siblingKeys, observer } = this.#nodeContext;
@@ -84,7 +84,7 @@ export class RegionArrivals {
     };
   }
 
-  /** Adopts or overrides a late write by consensus. Resolves to whether an accept quorum holds the result. */
+  /** Runs a consensus round that incorporates a late write, or overrides it. Resolves to whether an accept quorum holds the result. */
   async #agreeOn(record: StoredRecord, { sinceMs, isPartOfTransaction }: LateVersion): Promise<boolean> {
     const { agreement, nodeClock, config } = this.#nodeContext;
     if (!isPartOfTransaction) return await agreement.adopt(record, sinceMs);

@@ -5,7 +5,8 @@ import { storageLimits } from '../../storage/storage-limits.ts';
 
 export const regionLimits = {
   /**
-   * The timeout of a forwarded request: longer than any request takes in the home region. An unreachable region is noticed much earlier.
+   * The timeout of a forwarded request: longer than any request takes in the region that executes it. An unreachable region is noticed much
+   * earlier.
    */
   homeAnswerMsMax: 90_000,
   /** The polling interval of a node that has just started and has not reached another region yet. */
@@ -25,7 +26,7 @@ export const regionLimits = {
   homePauseMs: 100,
   /** Keys move only to a region whose replication lag is below this. */
   lagMsMax: 5_000,
-  /** Clocks of two regions that differ by less count as equal: heartbeats measure the difference only to about a second. */
+  /** A smaller difference between the clocks of two regions is ignored: heartbeats measure the difference only to about a second. */
   clocksApartMsMin: 2_000,
   /** The maximum bytes of records in flight to another region: about the bandwidth-delay product of a good link. */
   sendingBytesMax: 4 * 1024 * 1024,

@@ -1,9 +1,9 @@
 /**
  * The nodes of other regions. They are peers but not members: they have no part in placement, quorums, hints, votes or clock checks.
  *
- * Each region is asked for its cluster record, which lists its replicas. Requests to those replicas carry a mark of that record as their
- * epoch (core/ring/regions.ts), so a request is either served under the settings that its sender knows, or refused. Heartbeats and requests
- * for the cluster record have no epoch.
+ * Each region is asked for its cluster record, which lists its replicas. Requests to those replicas carry a fingerprint ("mark") of that
+ * record in their epoch field (core/ring/regions.ts), so a request is either served under the settings that its sender knows, or refused.
+ * Heartbeats and requests for the cluster record have no epoch.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -43,7 +43,10 @@ import { lagOf } from './region-lag.ts';
 import { regionLimits } from './region-limits.ts';
 import type { RegionStatus } from './regions-api.ts';
 
-/** The requests that replicas serve for other regions: queries, and records, which are stored like a handoff. */
+/**
+ * The requests that replicas serve for other regions: anti-entropy, page and tombstone GC queries, and puts, which are handled like hinted
+ * handoff.
+ */
 export type RegionRequest =
   | PutRequest
   | TreeRequest
@@ -81,7 +84,7 @@ interface KnownRegion {
   record?: ClusterRecord;
   heard?: HeardRegion;
   isAsked?: boolean;
-  /** The version of its cluster record from which that region rejects this region's nodes as unknown, as it reported to one of them. */
+  /** Set if that region has rejected this node as unknown: the version of its cluster record since which it has not listed this region. */
   strangerSince?: number;
 }
 
@@ -99,7 +102,9 @@ export class RegionPeers {
   #known: readonly KnownRegion[] = [];
   #own: ClusterRecord | undefined;
   #ownLag: RegionLag | undefined;
-  /** The epoch of the requests that this node serves; undefined while it switches to a new cluster record. */
+  /**
+   * The fingerprint that requests from other regions must carry as their epoch; undefined while this node switches to a new cluster record.
+   */
   #mark: number | undefined;
 
   constructor(options: RegionPeersOptions) {
@@ -233,7 +238,7 @@ export class RegionPeers {
       const known = before.find(({ region: { id = region.id, founding } }) => {
         return founding === region.founding && id === region.id;
       });
-      // A request in flight belongs to the old object, so the new object may ask again.
+      // The reply to a request in flight updates only the old object, so reset `isAsked` in the copy.
       return { ...known, region, isAsked: false };
     });
     this.#regionOf.clear();
@@ -314,8 +319,8 @@ export class RegionPeers {
   }
 
   /**
-   * Records that a peer rejects this node as unknown, from version `since` of its cluster record on. Returns false for a peer in this
-   * region.
+   * Records that a peer rejects this node as unknown, and has done so since version `since` of its cluster record. Returns false for a peer
+   * in this region.
    */
   unknownTo(peer: NodeId, since: number): boolean {
     const known = this.#regionOf.get(peer);
@@ -433,8 +438,8 @@ export class RegionPeers {
   /** Whether `theirs` is the region's current cluster record, and differs from the cached record. */
   #isNews(theirs: ClusterRecord, { region, record }: KnownRegion): boolean {
     if (record === undefined || theirs.version > record.version) return true;
-    // A lost region may have been re-created, with a lower version. A node that merely lags has a lower version than the other nodes of its
-    // region.
+    // A lost region may have been re-created, so a lower version can be current. But ignore a node that is merely behind: other nodes of
+    // its region then report a higher version.
     const up = region.nodes.map(({ id }) => id).filter((id) => this.isUp(id));
     const isLatest = up.every((id) => (this.conditionOf(id)?.epoch ?? 0) <= theirs.version);
     return isLatest && recordText(theirs) !== recordText(record);

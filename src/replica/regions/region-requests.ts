@@ -1,8 +1,8 @@
 /**
  * Serves operators' requests about regions: status, connecting and removing regions, and moving keys between them.
  *
- * Two clusters are connected as regions by one change of the cluster record in each, first in the empty cluster, which then waits to be
- * filled. They exchange records once both have changed.
+ * To connect two clusters as regions, each changes its cluster record once. The empty cluster goes first, and then waits for the other
+ * cluster's data. Replication starts once both records have changed.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -214,8 +214,8 @@ export class RegionRequests implements RegionsApi {
   }
 
   /**
-   * Requires all members to be up and in sync. A member that is down may have keys that no other node has. A member that does not vouch yet
-   * would then wait for the other region, which may be waiting for this region.
+   * Requires all members to be up and in sync. A member that is down may have keys that no other node has. A member that is still
+   * recovering lost writes would, after the change, wait for the other region, which may be waiting for this region.
    */
   #checkMembers(): void {
     const { membership, isUp, conditionOf } = this.#options;

@@ -119,7 +119,7 @@ export class RegionSending {
     }
   }
 
-  /** How many of these records fit in one RPC; at least one. */
+  /** How many of these records fit in one RPC; always at least one. */
   #countTogether(waiting: readonly Sent[]): number {
     const { valueBytesMax } = this.#options.nodeContext.config;
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, valueBytesMax);

@@ -13,7 +13,7 @@ export interface RegionStatus extends OtherRegion {
   readonly silentMs: number | undefined;
   /** Why no records are exchanged with it; empty if they are. */
   readonly problem: string;
-  /** Whether all its live nodes are in sync, which means that they vouch for their partitions. */
+  /** Whether all its live nodes are in sync: none may be missing acknowledged writes in its partitions. */
   readonly isWhole: boolean;
   /** How far it lags behind this region; undefined until it has reported that. */
   readonly lag: RegionLag | undefined;
@@ -40,7 +40,7 @@ export interface Meeting {
 
 export interface RegionsApi {
   readonly regions: Regions | undefined;
-  /** Forwards requests for keys whose home is another region. */
+  /** Forwards requests for keys whose writes are executed in another region (their home region). */
   readonly home: HomeApi;
   /** Describes this cluster to a cluster that is to become another region. */
   offer(): RegionOffer;
@@ -49,8 +49,8 @@ export interface RegionsApi {
   meet(meeting: Meeting): Promise<ClusterRecord>;
   /**
    * Moves keys to another home region. `homes` maps key prefixes to a region, or to `any` for active-active keys. Resolves once this region
-   * has started to finish their updates in flight. With `acceptLoss` it takes over keys from an unreachable region, and writes that this
-   * region has not received are lost.
+   * has begun draining the in-flight updates of those keys. With `acceptLoss` it takes over keys from an unreachable region, and writes
+   * that this region has not received are lost.
    */
   giveKeys(
     homes: ReadonlyMap<string, string>,

@@ -2,9 +2,10 @@
  * Throttles anti-entropy in favour of client requests.
  *
  * Each exchange measures the length of event-loop ticks. On a busy loop, anti-entropy pauses in proportion to the work that it has done,
- * and so keeps to its share of the time. On an idle loop only the byte rate limits it. A node that does not vouch for all its partitions
- * yet takes a larger share. Comparisons that are not urgent always have a pause between them. Without it, a few clients would have to wait
- * for all comparisons, here and on the peer, and the tick length would not show their wait.
+ * and so keeps to its share of the time. On an idle loop only the byte rate limits it. A node that may have lost acknowledged writes, and
+ * is still recovering them, takes a larger share. Comparisons that are not urgent always have a pause between them. Without that pause,
+ * clients of a lightly loaded cluster would wait behind back-to-back comparisons, here and on the peer, and the tick length would not
+ * reveal it.
  */
 
 import { replicaLimits } from '../replica-limits.ts';
@@ -13,9 +14,9 @@ import { sleep, type Clock } from '../../ports/clock.ts';
 export interface HealingWork {
   readonly workMs: number;
   readonly bytes: number;
-  /** True if this node does not vouch for the partition until the work is done. */
+  /** True if the partition may lack acknowledged writes on this node until the work is done. */
   readonly urgent: boolean;
-  /** True if the work compared sums or lists and fetched nothing. */
+  /** True if the work only compared Merkle hashes or version lists, and fetched nothing. */
   readonly isComparison: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Dispatches peers' anti-entropy RPCs to the Merkle-tree responder, this node's anti-entropy task or the key tracer. Also handles the sums
- * and log lengths in heartbeats.
+ * Dispatches peers' anti-entropy RPCs to the Merkle-tree responder, this node's anti-entropy task or the key tracer. Also handles the
+ * Merkle hashes ("sums") and log lengths in heartbeats.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -37,8 +37,8 @@ export class HealingRequests {
   }
 
   /**
-   * Records the peer's sum and log length from its heartbeat, and replies with this node's sum. Nodes in different epochs have no sum to
-   * compare.
+   * Records the Merkle hash and log length from a peer's heartbeat, and replies with this node's hash. Nodes in different epochs may share
+   * different partitions, so their hashes are not compared.
    */
   onPing(from: PeerIdentity, ping: Ping, isSameEpoch: boolean): Reply & { readonly kind: 'pong' } {
     this.#options.onPeerLog(from, ping.logEntries);

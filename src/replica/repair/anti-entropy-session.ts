@@ -4,8 +4,11 @@
  *
  * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself, and an
  * interrupted session restarts and skips the parts that are equal by then. Fetched records go through the replica's checks and the store's
- * merge like any other records. Where this node vouches, versions younger than `settleMs` are ignored, since they are most likely still in
- * flight. Where it does not vouch, recent versions may be exactly the ones that it lacks.
+ * merge like any other records.
+ *
+ * A node "vouches" for a partition if it is authoritative for it: it has lost no acknowledged write there. In such partitions, versions
+ * younger than `settleMs` are ignored, since they are most likely still in flight. In other partitions all versions are compared, because
+ * the recent versions may be exactly the ones that were lost.
  */
 
 import { errorCodeOf, StoreError, type ErrorCode } from '../../core/errors.ts';
@@ -29,7 +32,7 @@ import type { OwnerExchange, Records } from './owner-exchange.ts';
 import { listVersions } from './tree-responder.ts';
 import { dropStrays } from '../floor/floor-adoption.ts';
 
-/** Younger differences are most likely writes in flight: hints and retries take about this long. */
+/** Differences in versions younger than this are most likely writes in flight: hints and retries take about this long. */
 export const settleMs = 1_000;
 
 /** Errors that show that this node can't store anything now, so further fetching is useless. */
@@ -130,7 +133,7 @@ export class AntiEntropySession {
     }
   }
 
-  /** Adopts the peer's stability floors: versions that it has purged need no comparison. */
+  /** Adopts the peer's stability floors (tombstone GC watermarks): versions that it has purged need no comparison. */
   async #adoptFloors(partitions: readonly number[], states: readonly PartitionState[]): Promise<void> {
     const { store, nodeContext } = this.#parts;
     const floors = partitions.map((partition, index) => ({
@@ -141,8 +144,8 @@ export class AntiEntropySession {
   }
 
   /**
-   * Before this node vouches for a partition again, it drops versions below the floor that only its old disk has: their keys were deleted
-   * long ago.
+   * Before this node vouches for a partition again, it drops the versions that are older than the GC watermark and that the peer does not
+   * have. They survived on an outdated disk, and their keys were deleted long ago.
    */
   async #dropStrays(partition: number, theirs: Vouched): Promise<void> {
     const { nodeContext, vouching, store } = this.#parts;
@@ -280,8 +283,8 @@ export class AntiEntropySession {
   }
 
   /**
-   * Stores a page in slices, yielding to the event loop between them, and waits until all slices are stored. So a page takes one commit or
-   * a few.
+   * Stores a page of fetched records in slices, yielding to the event loop between them, and then waits for all slices. The slices share
+   * one disk commit, or a few.
    */
   async #merge(records: readonly StoredRecord[], fetchedIn: Set<number>): Promise<void> {
     const { replica, checksum, placement } = this.#parts.nodeContext;
@@ -302,7 +305,8 @@ export class AntiEntropySession {
           fetchedIn.add(partition);
           continue;
         }
-        // The round that would clear the promise may need this node's vote, so the comparison must not wait for it.
+        // A pending Paxos promise blocks this record. The round that would clear the promise may need this node to vouch first, so waiting
+        // for it could deadlock.
         if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;
         this.#fail(token);
         if (!ownTroubles.has(refusal.code)) continue;
@@ -352,10 +356,7 @@ export async function heldInRanges(
   }
 }
 
-/**
- * This node's versions under ascending tokens, duplicates allowed, in token order and in
- * slices like `heldInRanges`.
- */
+/** Like `heldInRanges`, but lists this node's versions under the given tokens. The tokens must be in ascending order, and may repeat. */
 export async function heldUnderTokens(
   store: Pick<Store, 'listVersions'>,
   tokens: readonly Token[],

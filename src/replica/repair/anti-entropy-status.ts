@@ -14,7 +14,8 @@ export interface ComparedOwner {
   readonly partitions: readonly number[];
   readonly results: Map<number, PartitionResult & { readonly atMs: number }>;
   /**
-   * True while there may be something to compare: a heartbeat showed different sums, the peer has just come up, or the last session failed.
+   * True while there may be something to compare: a heartbeat showed different Merkle hashes, the peer has just come up, or the last
+   * session failed.
    */
   isDifferent: boolean;
   /** True if the latest session failed. */
@@ -24,7 +25,7 @@ export interface ComparedOwner {
   /** The peer's incarnation when it last came up. */
   incarnation: number | undefined;
   readonly catchUp: CatchUp;
-  /** When a heartbeat last showed equal sums. */
+  /** When a heartbeat last showed equal Merkle hashes. */
   equalAtMs: number | undefined;
   sessionsDone: number;
   errors: number;
@@ -44,11 +45,11 @@ export interface OwnerStatus {
   readonly ahead: number;
   readonly isEqual: boolean;
   /**
-   * True if either node is known to lack versions that the other node has. Writes in flight make replicas unequal, but count here only
-   * while comparisons can't distinguish them from missing versions.
+   * True if either node is known to lack versions that the other node has. Differences that may be just writes in flight count only if
+   * anti-entropy is off or its last session failed.
    */
   readonly lacksVersions: boolean;
-  /** Time since the last comparison or the last heartbeat with equal sums; undefined before the first. */
+  /** Time since the last comparison or the last heartbeat with equal Merkle hashes; undefined before the first. */
   readonly lastComparedMs: number | undefined;
   readonly rounds: number;
   readonly errors: number;
@@ -135,7 +136,7 @@ function ownerStatus(
   for (const partition of partitions) {
     const result = owner.results.get(partition);
     if (result !== undefined) comparedAtMs = Math.max(comparedAtMs ?? 0, result.atMs);
-    // A heartbeat with equal sums covers every partition.
+    // A heartbeat with equal Merkle hashes covers every partition.
     if (owner.equalAtMs !== undefined && owner.equalAtMs >= (result?.atMs ?? 0)) continue;
     if (result?.kind === 'equal') continue;
     const state = result === undefined ? 'not-compared' : result.kind === 'failed' ? 'unfinished' : 'ahead';

@@ -1,12 +1,13 @@
 /**
  * Anti-entropy (DeCandia et al. 2007, §4.7): keeps replicas in sync even for keys that are never read.
  *
- * Every heartbeat carries the sum of the versions that both nodes own. While the sums are equal, nothing else is sent. If they differ, this
- * node runs a session with that peer (anti-entropy-session.ts): immediately when either node has just come up, otherwise every `antiEntropyMs`,
- * and less often while there is nothing to fetch (comparison-pace.ts). One task runs the sessions sequentially, so a node with an empty
- * disk does not fetch everything twice.
+ * Every heartbeat carries a Merkle hash (a "sum") of the versions in the partitions that both nodes own. While the sums are equal, nothing
+ * else is sent. If they differ, this node runs a session with that peer (anti-entropy-session.ts): immediately when either node has just
+ * come up, otherwise every `antiEntropyMs`, and less often while there is nothing to fetch (comparison-pace.ts). One task runs the sessions
+ * sequentially, so a node with an empty disk does not fetch everything twice.
  *
- * While this node does not vouch for a partition (vouching.ts), its sessions continue even if the sums are equal.
+ * A node "vouches" for a partition if it has lost no acknowledged write there (vouching.ts). While this node does not vouch for a
+ * partition, its sessions continue even if the sums are equal.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -108,7 +109,10 @@ export class AntiEntropy {
     });
   }
 
-  /** Vouches for partitions that need no comparison; resolves before the node serves. Never rejects. */
+  /**
+   * Starts vouching for the partitions that need no comparison, and starts the background tasks. Resolves before the node serves. Never
+   * rejects.
+   */
   async start(): Promise<void> {
     try {
       await this.#settle();
@@ -136,7 +140,7 @@ export class AntiEntropy {
     return sum;
   }
 
-  /** Takes the peer's sum from a heartbeat. */
+  /** Handles the sum from a peer's heartbeat. */
   onSharedSum(peer: NodeId, theirs: VersionSum): void {
     const owner = this.#owners.get(peer);
     const own = this.sharedSum(peer);
@@ -144,7 +148,7 @@ export class AntiEntropy {
     if (equalSums(own, theirs)) {
       owner.isDifferent = false;
       owner.equalAtMs = this.#nowMs();
-      // Equal sums replace a comparison, except while this node needs one to vouch again.
+      // Equal sums count as a comparison, unless this node needs a real session to vouch for a partition again.
       if (this.#vouching.doubted === undefined) owner.pace.restart(this.#nowMs(), 1);
       return;
     }
@@ -252,7 +256,7 @@ export class AntiEntropy {
     return Math.max(1, waitMs);
   }
 
-  /** Waits for the next heartbeats, unless this node needs the comparison to vouch again. */
+  /** Postpones the comparison while the peer catches up, unless this node needs the comparison to vouch again. */
   #defer(owner: ComparedOwner): void {
     if (this.#vouching.doubted !== undefined) return;
     owner.pace.defer(this.#nowMs());

@@ -39,7 +39,7 @@ export class ComparisonPace {
     return this.#dueAtMs;
   }
 
-  /** Schedules the next comparison after `pauses` intervals, because the peer has come up or its sums are equal. */
+  /** Schedules the next comparison after `pauses` intervals, because the peer has come up or its Merkle hashes match this node's. */
   restart(nowMs: number, pauses: number): void {
     this.#pauses = 1;
     this.#dueAtMs = nowMs + pauses * this.#pauseMs;
@@ -50,7 +50,7 @@ export class ComparisonPace {
     this.#dueAtMs = Math.max(this.#dueAtMs, nowMs + this.#pauseMs);
   }
 
-  /** Records the difference of the two nodes' sums from a heartbeat. */
+  /** Records the difference of the two nodes' Merkle hashes from a heartbeat. */
   onDifference(difference: VersionSum): void {
     const isStanding = equalSums(this.#difference, difference);
     this.#difference = difference;
@@ -68,11 +68,11 @@ export class ComparisonPace {
 }
 
 /**
- * Detects from heartbeats that a peer is catching up: this node's lead over it, counted in versions, keeps shrinking.
+ * Detects from heartbeats that a peer is catching up: the number of versions by which this node is ahead (its lead) keeps shrinking.
  *
  * Such a peer repairs itself. This node has almost nothing to fetch from it, but each comparison would descend the whole Merkle tree. The
  * wait is bounded, because every heartbeat must show a new lowest lead: a peer that stalls or falls back is compared at the normal
- * interval, and any other peer after `replicaLimits.catchUpMsMax` at the latest.
+ * interval, and a peer that keeps catching up is compared after `replicaLimits.catchUpMsMax` at the latest.
  */
 export class CatchUp {
   /** The smallest lead since the latest comparison. */

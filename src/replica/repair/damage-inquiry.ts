@@ -200,11 +200,12 @@ export class DamageInquiry {
 /**
  * Returns true if a corrupt version that only this node had may be dropped. An acknowledged version is never dropped.
  *
- * An acknowledged version is on W replicas, or a later version has superseded it there, so any N - W + 1 replicas include one of them. If
- * that many other replicas can read and vouch for everything they hold, and hold nothing at or above the corrupt version, it was never
- * acknowledged. By the same count, their highest version is at or above every version acknowledged before it. A replica with corruption
- * under the same token does not vouch: its corrupt version may be the one in question, or a version that it superseded. With W = 1 too few
- * replicas can vouch. See docs/decisions/0018-damaged-and-alone.md.
+ * An acknowledged version is on W replicas, or a later version has superseded it there, so any N - W + 1 replicas include one of them.
+ * Suppose that many other replicas are authoritative ("vouch"): they have lost no acknowledged write, and can read everything under the
+ * token. If none holds a version at or above the corrupt version, it was never acknowledged. By the same argument, their highest version is
+ * at or above every version acknowledged before it. A replica with corruption under the same token does not count: its corrupt version may
+ * be the one in question, or a version that it superseded. With W = 1 there are never enough other replicas. See
+ * docs/decisions/0018-damaged-and-alone.md.
  *
  * `others` has the testimony of each other replica, undefined if it was not asked or did not reply. `quorum` is the configured quorum.
  */
@@ -215,7 +216,7 @@ export function mayForget(
 ): boolean {
   let vouching = 0;
   for (const testimony of others) {
-    // An unreachable replica may hold the only other copy, if the write overrode W.
+    // An unreachable replica may hold the only other copy, if the write used a lower W than the configured one.
     if (testimony === undefined) return false;
     if (!testimony.vouches) continue;
     if (testimony.sum.count > 0 && compareTimes(testimony.newest, damaged) >= 0) return false;
@@ -224,7 +225,7 @@ export function mayForget(
   return vouching >= quorum.n - quorum.w + 1;
 }
 
-/** The testimony, if the records fetched after it have exactly the sum that it states. */
+/** Returns the testimony if the records fetched afterwards match the Merkle hash in it; otherwise undefined. */
 function confirmed({ testimonies, records }: Statement, at: number, token: Token): Testimony | undefined {
   const testimony = testimonies[at];
   const sum = new RunningSum();

@@ -50,8 +50,8 @@ function codesOf(refusals: readonly RefusedRecord[], records: number): (ErrorCod
 }
 
 /**
- * True if this node may delete the record. A record below the stability floor (`STALE_VERSION`) is obsolete: all replicas were in sync
- * without it.
+ * True if this node may delete the record. A record below the tombstone GC watermark (`STALE_VERSION`) is obsolete: all replicas have
+ * already converged up to that time.
  */
 export function isSettled(refusal: ErrorCode | undefined): boolean {
   return refusal === undefined || refusal === 'STALE_VERSION';

@@ -1,9 +1,9 @@
 /**
  * Hinted handoff (DeCandia et al. 2007, §4.6): delivers the records stored for an unreachable replica once it is back.
  *
- * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as below the stability
- * floor, where nothing can be missing. The hint of a plain write also stays until a quorum has taken or superseded the write (W3,
- * replay-writes.ts).
+ * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the stability
+ * floor (the tombstone GC watermark, below which all replicas have converged). The hint of a plain write also stays until a quorum has
+ * stored or superseded the write (W3, replay-writes.ts).
  *
  * Each target has its own task, so an unreachable target delays no other. A task sleeps until its target is reachable, sends batches at the
  * pace that the target can take, and backs off when the target fails or refuses. Undelivered hints stay in the store, and are delivered

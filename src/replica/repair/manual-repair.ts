@@ -1,6 +1,6 @@
 /**
  * A repair that an operator asked for: this node and every live peer that shares partitions with it sync with each other now, even if their
- * sums are equal.
+ * Merkle hashes are equal.
  *
  * Each side still only pulls. This node polls a peer with `compare-now` until the peer reports that it has finished. The report counts the
  * records that both sides fetched.

@@ -29,7 +29,7 @@ import { askUntilAborted, type RemoteCalls } from '../peers/remote-calls.ts';
 
 export interface Records {
   readonly records: readonly StoredRecord[];
-  /** The first token that was not reached. */
+  /** The token at which the next request must continue; undefined if the reply is complete. */
   readonly next: Token | undefined;
 }
 
@@ -167,8 +167,7 @@ export class OwnerExchange {
 }
 
 /**
- * True if the versions ascend, lie in the ranges and stay below `next`, which lies in the
- * ranges after their start.
+ * True if the versions are in token order, within the ranges, and below `next`. `next` must be within the ranges too, and past their start.
  */
 function isListOf(
   versions: readonly SummedVersion[],

@@ -3,11 +3,13 @@
  *
  * A change of the nodes file leaves two kinds of misplaced records. Both go to the current replicas by the ordinary merge:
  * - Records of partitions that this node no longer owns. Each is deleted here once every replica has it, or a later version, durably. Until
- *   then it stays, because it may be the last copy. Once W replicas have it, a replica that has promised a higher ballot gets a hint
- *   instead: that round may need the new replicas, which vote only after the hand-over.
+ *   then it stays, because it may be the last copy. Once W replicas have it, a hint is stored instead for any replica that refuses it
+ *   because of a higher Paxos promise. Waiting could deadlock: the round that clears the promise may need the new replicas, which vote only
+ *   after the hand-over.
  * - Hints for a target that no longer owns the key, or has left the cluster. That target would never take them, and the oldest hint holds
- *   back every stability floor. A replica that is down or refuses gets a new hint, stored here like any other, so the other replicas get
- *   the write without waiting. All replicas get a hint for a plain write that no quorum has settled (replay-writes.ts).
+ *   back tombstone GC in all partitions. A replica that is down or refuses gets a new hint, stored here like any other, so the other
+ *   replicas get the write without waiting. If no quorum has stored or superseded a plain write, a hint for it is stored for every replica
+ *   (replay-writes.ts).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -120,7 +122,10 @@ export class OwnershipHygiene {
     }
   }
 
-  /** Hands records to all replicas, or stores hints for them. Returns the records that are safe for every replica. */
+  /**
+   * Hands records to all replicas, or stores hints for them. Returns the records that every replica has either stored or will get from a
+   * hint.
+   */
   async #placeAtOwners(
     partition: number,
     records: readonly StoredRecord[],

@@ -1,9 +1,10 @@
 /**
- * Replays the plain writes among hints, so that their holder may delete them (W3 in docs/internals/consensus.md).
+ * Replays hinted plain (non-consensus) writes, so that the node that stores the hints may delete them (W3 in docs/internals/consensus.md).
  *
- * A hint may be the only basis of an acknowledgement, and one replica's reply proves nothing: the other replicas may have rewritten an
- * older value under a higher ballot. So the write goes to all replicas under its original timestamp. It is settled once a plain-write
- * quorum has taken it, or, after a refusal, once a round has compared it with the key's value (W4).
+ * A write may have been acknowledged on the strength of hints alone. Delivering it to one replica is not enough, because a Paxos round on
+ * the other replicas may have rewritten an older value under a higher ballot. So the write goes to all replicas under its original
+ * timestamp. It is settled (its hint may be deleted) once it is stored on enough replicas to intersect every prepare quorum. If replicas
+ * refuse it, it is settled once a round has compared it with the key's value (W4).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -23,7 +24,7 @@ type Answers = ReadonlyMap<StoredRecord, ErrorCode | undefined>;
 
 const unanswered = 'REQUEST_TIMEOUT';
 
-/** Whether a record is a plain write of a key on which rounds may run. Any other record is safe on each replica that stores it. */
+/** Whether a record is a plain write of a key on which Paxos rounds may run. Any other record is safe on each replica that stores it. */
 export function needsQuorum(
   { siblingKeys, homes }: Pick<NodeContext, 'siblingKeys' | 'homes'>,
   record: StoredRecord,
@@ -77,11 +78,12 @@ export async function replayWrites(
     // Replies count only while the placement is unchanged.
     if (calls.isOver) return 'PLACEMENT_MISMATCH';
     const refusals = holders.owners.map(refusalOf);
-    // A replica that has evicted the key may have evicted a rewrite too, which the others still hold.
+    // Unless all replicas have settled the write, count only those that stored it. A replica that has evicted the key may also have evicted
+    // a consensus rewrite that the others still hold.
     const isTaken =
       refusals.every(isSettled) ||
       fewestOwners(holders, (replica) => refusalOf(replica) === undefined) >= plainWriteQuorum(config.quorum);
-    // Clients read a key that has joined a group from that group.
+    // If the key has joined a key group, clients read it from the group, so the write must always go through `agreement.replay`.
     if (!groupKeys.has(write) && ofTarget !== 'AGREED') {
       if (isTaken || !isSettled(ofTarget)) return ofTarget;
       if (!refusals.includes('AGREED') && !refusals.includes('STALE_VERSION')) return 'QUORUM_NOT_MET';
@@ -114,7 +116,7 @@ async function ask(
   replica: NodeId,
   writes: readonly StoredRecord[],
 ): Promise<Answers> {
-  // compat(level 4): a new write is refused by the same rule.
+  // compat(level 4): earlier releases lack the `replay` path, but refuse a `write` by the same rule.
   const path = nodeContext.placement.level >= levelFor.lateWrites ? 'replay' : 'write';
   const outcome = await handOver(nodeContext, replica, writes, path);
   return new Map(outcome.kind === 'failed' ? [] : writes.map((write, at) => [write, outcome.refusals[at]]));

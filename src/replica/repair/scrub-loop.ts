@@ -1,7 +1,7 @@
 /**
  * Scrubs re-read all stored data to find corruption: slowly and periodically in the background, or quickly when an operator asks.
  *
- * The store finds corrupt records, removes them from the sums and quarantines a copy. The sums of the replicas then differ, and
+ * The store finds corrupt records, removes them from the Merkle hashes and quarantines a copy. The hashes of the replicas then differ, and
  * anti-entropy fetches the records, so the scrub itself repairs nothing. Only one scrub runs at a time, and the latest result is kept.
  * Simplified: a scrub's position is not saved, so it starts over after a restart.
  */
@@ -152,8 +152,8 @@ export class ScrubLoop {
     if (report.corrupt === 0 && report.sumMismatches === 0) return;
     const { records, corrupt, sumMismatches } = report;
     const message =
-      `${corrupt} of ${records} records are corrupt, and the sums of ${sumMismatches} partitions were wrong; ` +
-      'anti-entropy repairs them from the other replicas';
+      `${corrupt} of ${records} records are corrupt, and ${sumMismatches} partitions had a wrong Merkle hash; ` +
+      'anti-entropy will repair the data from other replicas';
     this.#observer.log('error', 'scrub.found-damage', message, { records, corrupt, sumMismatches });
   }
 }

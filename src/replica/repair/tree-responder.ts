@@ -1,5 +1,5 @@
 /**
- * The server side of anti-entropy: returns Merkle sums, version lists and records of the partitions that this node owns.
+ * The server side of anti-entropy: returns Merkle hashes ("sums"), version lists and records of the partitions that this node owns.
  *
  * These requests change no records. Every reply is bounded and says where it stopped, so a peer that asks for everything gets it in pages
  * at its own pace.
@@ -109,9 +109,8 @@ export class TreeResponder {
   }
 
   /**
-   * Lists up to `limit` tokens of the ranges under which this node holds a version that is no tombstone;
-   * expired values count. Stops sooner when there are many tombstones: `next` is then the first token that
-   * was not looked at. A filter narrows the list.
+   * Lists up to `limit` tokens in the ranges under which this node holds a version other than a tombstone; expired values are included.
+   * Stops earlier if there are many tombstones: `next` is then the first token that was not examined. A filter narrows the list.
    */
   async listLiving(
     ranges: readonly TokenRange[],
@@ -119,7 +118,7 @@ export class TreeResponder {
     filter?: KeyFilter,
   ): Promise<{ readonly tokens: readonly Token[]; readonly next: Token | undefined }> {
     const tokens: Token[] = [];
-    /** Returns the first token for which there is no room. */
+    /** Collects the tokens of a page. Returns the first token that exceeds `limit`, if any. */
     const take = ({ versions }: VersionPage): Token | undefined => {
       for (const { token, tombstone } of versions) {
         const last = tokens.at(-1);
@@ -154,7 +153,10 @@ export class TreeResponder {
     return { tokens, next: undefined };
   }
 
-  /** Checks for corruption before and after listing the versions, since a version may become corrupt or be repaired in between. */
+  /**
+   * Reports what this node holds under a token, for damage-inquiry.ts. Checks for corruption before and after listing the versions, since a
+   * version may become corrupt or be repaired in between.
+   */
   async #testify(token: Token): Promise<Testimony> {
     const range = { first: token, last: token };
     const vouched = this.#vouching.answerFor(partitionOf(token, this.#placement.partitions));
@@ -170,7 +172,8 @@ export class TreeResponder {
   async #partitionSums(request: PartitionSumsRequest): Promise<HealingReply> {
     const partitions = request.partitions.map(({ partition }) => partition);
     for (const partition of partitions) this.#checkOwner(partition);
-    // The requester's floors are valid here too. A sum up to a given time is used to raise floors, so its versions must be durable.
+    // Adopt the requester's stability floors (tombstone GC watermarks), which hold for all replicas. A sum with `upToMs` is used to raise
+    // the floors, so the versions that it covers must be durable.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
     const unreadableBefore = await this.#unreadableIn(partitions, request.upToMs);
@@ -188,8 +191,9 @@ export class TreeResponder {
   }
 
   /**
-   * The partitions whose floor has to wait for an unreadable version. It is in no sum, and may be the only copy of a write: if it
-   * became readable below the floor, the other owners would refuse it for ever.
+   * The partitions whose floor must not rise because they contain an unreadable version. Such a version is excluded from the Merkle hashes,
+   * and may be the only copy of a write. If it became readable again after the floor had passed it, the other replicas would refuse it for
+   * ever.
    */
   async #unreadableIn(partitions: readonly number[], upToMs: number | undefined): Promise<readonly number[]> {
     if (upToMs === undefined) return [];

@@ -84,13 +84,16 @@ interface WaitingRequest {
 /** Read once, because every request needs it. */
 const { admissionCrowdedFrom: crowdedFrom } = replicaLimits;
 /**
- * Reading the clock costs half of the gate's work. The number is odd, so that both reads and writes are
+ * Latency is sampled, because reading the clock accounts for half of the gate's cost. The number is odd, so that both reads and writes are
  * measured if a client alternates between them.
  */
 const measuredOneIn = 7;
 /** A request that has waited for this share of the client timeout would be answered too late anyway. */
 const lateShare = 0.8;
-/** Weights for the estimate of the client timeout. A single disconnect means little. A few dozen move the estimate, for a few seconds. */
+/**
+ * Smoothing weights for the estimated client timeout. A single disconnect barely moves the estimate; a few dozen move it, and their effect
+ * fades within a few seconds.
+ */
 const goneWeight = 0.05;
 const clientTimeoutWeight = 0.02;
 /** Marks a request whose latency is not sampled. */
@@ -171,7 +174,7 @@ export class AdmissionGate {
     this.#admitWaiting(this.#clock.monotonicNow());
   }
 
-  /** Admits a request if there is capacity. After a result of true, `leave` must be called once. */
+  /** Admits a request if there is capacity. If it returns true, `leave` must be called once. */
   tryEnter(): boolean {
     if (this.#inFlight >= this.#limitNow) return false;
     if (++this.#inFlight > this.#inFlightMax) this.#inFlightMax = this.#inFlight;
@@ -231,7 +234,7 @@ export class AdmissionGate {
   }
 
   #endWindow(nowMs: number): void {
-    // Requests were served but none was sampled, so the window continues.
+    // Requests were served but none was sampled, so extend the measurement window.
     if (this.#served > 0 && this.#measured === 0) return;
     this.#clientTimeoutMs += clientTimeoutWeight * (replicaLimits.admissionWaitMsMax - this.#clientTimeoutMs);
     this.#averageMs = this.#measured === 0 ? undefined : this.#measuredMs / this.#measured;

@@ -28,8 +28,8 @@ export interface HeldValue {
   /** True if too few replicas can read the value. The other fields then throw `RECORD_CORRUPT`. */
   readonly isUnreadable?: true;
   /**
-   * Returns true if this is the value that had the given dot. The value's own dot may be later, because a rewrite stores the same value
-   * under a higher ballot.
+   * Returns true if this is the value that a client saw under the given dot (version id). The value's current dot may be later, because a
+   * Paxos round may rewrite the same value under a higher ballot.
    */
   readonly isVersion: (dot: Dot) => boolean;
   /**
@@ -92,7 +92,7 @@ export function changeOfWrite(
  * effects. A run is discarded if the replicas turn out to hold another version, if it looks up a key that is not yet in the transaction, or
  * if it lacks pages of a tree. A slow function returns `unfinished` every few milliseconds, and is called again.
  *
- * `time` decides whether values have expired and from when a TTL counts. `dot` is the version that the update creates.
+ * `time` is used to check expiries and as the start of new TTLs. `dot` is the id of the version that the update creates.
  */
 export type RepeatedDecision<Held, Result> = (
   held: Held,
@@ -111,9 +111,12 @@ export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' 
   readonly decide: RepeatedDecision<HeldValue | undefined, Decision<Answer>>;
   /** The attempts that earlier requests made for the same update. If one of them was applied, this request does nothing. */
   readonly retryOf?: readonly Dot[] | undefined;
-  /** True if the new version must be later than every version of any key that this node has seen. By default only this key counts. */
+  /**
+   * True if the new version must be later than every version of any key that this node has seen. By default it only has to be later than
+   * this key's version.
+   */
   readonly isLatest?: boolean;
-  /** True if the record is written under a new ballot even if nothing changes. It keeps the time at which it was written. */
+  /** True if the record is written under a new ballot even if nothing changes. The value keeps its original write time. */
   readonly isRewrite?: boolean;
   /** Extra time to find out whether an unconfirmed update was applied. By default the client gets `unknown` without extra time. */
   readonly graceMs?: number | undefined;
@@ -126,8 +129,8 @@ export interface KeyChange {
 }
 
 /**
- * The values of several keys at one moment. Join its functions by `Object.assign`: V8 creates `held.keysAfter = () => …` in
- * the old generation, where it keeps its whole request alive until a full collection.
+ * The values of several keys at one moment. Attach its methods with `Object.assign`: V8 allocates `held.keysAfter = () => …` in the old
+ * generation, where it keeps its whole request alive until a full collection.
  */
 export interface HeldKeys {
   /** The value of a key; undefined if it has none. */

@@ -33,7 +33,7 @@ export interface WriteRequest extends ClientRequest<WriteOutcome> {
   readonly expiresAtMs?: number | undefined;
 }
 
-/** The caller must not use a list after the call. */
+/** Accepts batches of requests. The caller must not use an array after passing it. */
 export interface ClientRequests {
   put(writes: readonly WriteRequest[]): void;
   get(reads: readonly ReadRequest[]): void;

@@ -1,6 +1,6 @@
 /**
- * The branches of all records in the cluster (core/key-branch.ts). Every live member reports the branches in its index, so nothing is
- * read from a disk. The counts are estimates: each key is on N members.
+ * Lists the branches (first key segments, such as `user:`) of all records in the cluster, with their key counts (core/key-branch.ts). Every
+ * live member reports the branches in its index, so nothing is read from a disk. The counts are estimates: each key is on N members.
  */
 
 import type { BranchList } from '../../core/key-branch.ts';
@@ -28,7 +28,7 @@ export async function coordinateBranches(
   const { branches, isComplete } = sumOfBranches(lists);
   return {
     branches: branches.map(({ name, keys }) => ({ name, keys: Math.max(1, Math.round(keys / copies)) })),
-    // An acknowledged write is on W members.
+    // An acknowledged write is on W members, so no key is missed if fewer than W members failed to reply.
     isComplete: isComplete && members.length - lists.length < quorum.w,
   };
 }

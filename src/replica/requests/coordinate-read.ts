@@ -2,8 +2,9 @@
  * Coordinates the quorum reads of one tick that go to the same nodes, with one RPC to each node.
  *
  * One node returns the full records: this node, if it is a replica. The other nodes return a fingerprint of a few bytes per key, like a
- * digest read in Cassandra (core/record/fingerprint.ts). A read is answered once R nodes that can vouch for the key report the same
- * version, or all report none. If nodes differ or are unsure, the versions are fetched and merged (reconcile-read.ts).
+ * digest read in Cassandra (core/record/fingerprint.ts). A read is answered once R nodes report the same version, or all report none. A
+ * node that may have lost acknowledged writes of the key replies "unsure". If nodes differ or are unsure, the versions are fetched and
+ * merged (reconcile-read.ts).
  *
  * Invariant: for every pending read, all replies so far are equal.
  */
@@ -39,9 +40,7 @@ export function coordinateReads(nodeContext: NodeContext, readRepair: ReadRepair
   new CoordinatedReads(nodeContext, readRepair, batch).start();
 }
 
-/**
- * Leaves decoding the version to the rare caller that needs it. Most only copy the value out of the record.
- */
+/** A `found` outcome that decodes its version lazily. Most callers only copy the value out of the record. */
 class FoundRecord {
   readonly kind = 'found';
   readonly record: StoredRecord;
@@ -83,7 +82,7 @@ class CoordinatedReads {
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: batch.reads,
       nodes: batch.nodes,
-      // While the keys move, a departing replica adds nothing, and its reply would have to be reconciled.
+      // While the keys move, don't ask extra nodes: a departing replica's reply would not help, and would force the read to be reconciled.
       asksFew: batch.holders.isMoving,
       deadlineMs: this.#deadlineMs,
       // The node that was asked for the records may be the one that is overdue.
@@ -154,7 +153,7 @@ class CoordinatedReads {
     const isBelievable = nodeClock.observe(held.newestTime, nowMs);
     if (!isBelievable) {
       for (let index = 0; index < reads.length; index++) {
-        // Refuses a version from the far future, as everywhere: adopting it would bury later writes.
+        // Refuses a version from the far future, as everywhere: adopting it would make later writes lose to it.
         if (this.#isReconciled(index) || nodeClock.observe(held.timeOf(index), nowMs)) continue;
         observer.count('clock.refused');
         this.#reconcile(index);

@@ -1,13 +1,15 @@
 /**
- * Reads one page of a scan over the whole cluster: live keys in token order, with R replicas vouching for each partition.
+ * Reads one page of a scan over the whole cluster: live keys in token order. Each partition is read from R replicas that are authoritative
+ * ("vouch") for it, which means that they have lost no acknowledged write.
  *
- * 1. The replicas send the sums of many partitions at once. Where R of them have this node's sum, they hold the same versions, so this
- *    node lists the partition itself.
- * 2. In the other partitions all replicas list their versions, and the page stops where the shortest list stops. Up to that token, every
- *    key acknowledged before the scan is in some list, unless R other replicas lack it because it still waits in hints.
+ * 1. Replicas return the Merkle root hashes ("sums") of many partitions at once. If R replicas match this node's hash for a partition, they
+ *    hold the same versions, so this node lists the partition locally.
+ * 2. In the other partitions all replicas list their versions, and the page ends where the shortest list ends. Up to that token, every key
+ *    acknowledged before the scan is in some list, unless its write has not reached the responding replicas because its hints are
+ *    undelivered.
  * 3. The records are read from one replica if all list the same version, otherwise from every replica that lists a version.
  *
- * With a filter the replicas list only the tokens that it selects, so the other keys are neither read nor sent.
+ * With a filter, the replicas list only the tokens that it selects, so the other keys are neither read nor sent.
  *
  * Values are transferred too, so a scan is for operators and migrations, not for serving requests.
  */
@@ -46,10 +48,10 @@ export interface ScanPageRequest {
   readonly timeoutMs: number;
 }
 
-/** A partition for which enough replicas vouch. */
+/** A partition for which at least R authoritative replicas have replied. */
 interface AnsweredPartition {
   readonly partition: number;
-  /** The vouching replicas that hold the same versions as this node; undefined if there are fewer than R. */
+  /** The authoritative replicas that hold the same versions as this node; undefined if there are fewer than R. */
   readonly equals: readonly NodeId[] | undefined;
 }
 
@@ -127,7 +129,7 @@ class PageScan {
     this.#timeoutMs = request.timeoutMs;
   }
 
-  /** Reads `partitions` partitions, beginning with that of `from`, up to `limit` tokens. */
+  /** Reads `partitions` partitions, beginning with the partition that contains `from`, up to `limit` tokens. */
   async read(wanted: {
     readonly from: Token;
     readonly partitions: number;
@@ -394,12 +396,12 @@ function* heldTokens(listings: readonly Listing[]): Generator<HeldToken> {
   }
 }
 
-/** Each key before `next` once, with the newest version that was read. */
+/** The newest version of each key whose token is below `next`. */
 function merged(records: readonly StoredRecord[], next: Token | undefined): readonly StoredRecord[] {
   const newest: StoredRecord[] = [];
   for (const record of records.toSorted((left, right) => compareTokens(left.token, right.token))) {
     if (next !== undefined && compareTokens(record.token, next) >= 0) break;
-    // The versions of a key are among those of its token. Tokens very rarely have a second key.
+    // Look for the key among records with the same token; token collisions are very rare.
     let same = newest.length - 1;
     while (same >= 0 && isOfToken(newest[same], record.token) && !isOfKey(newest[same], record.key)) same--;
     if (!isOfToken(newest[same], record.token)) newest.push(record);

@@ -1,12 +1,14 @@
 /**
- * Coordinates the plain writes of one tick that have the same replicas, from their timestamps to the last replica's reply.
+ * Coordinates the plain writes of one tick that have the same replicas, from the time they have their timestamps until the last replica's
+ * reply.
  *
  * The records go to all N replicas at once, in one RPC each. Each client is answered when W nodes hold its write durably (DeCandia et al.
  * 2007, §4.5, §4.6). The other RPCs continue: if a replica has not acknowledged by the deadline, another node stores a durable hint for it.
  * A replica that is down is treated as if it had replied "unreachable". Each node counts once per write, so a hint counts only on a node
  * that holds no other copy of that write.
  *
- * W copies may be too few to survive a consensus round on the key (W2, write-copies.ts). The answer then waits for more hints.
+ * A concurrent Paxos round on the key could miss a write that has only W copies, and overwrite it (write-copies.ts, and W2 in
+ * docs/internals/consensus.md). In that case the write is not "safe" yet, and the answer waits until more hints are stored.
  *
  * A replica that is up but overloaded must not cause a storm of hints. It gets at least the configured timeout, even if the client's
  * timeout is shorter. A late acknowledgement cancels the hint, and hints that the quorum does not need are rate-limited.
@@ -122,7 +124,10 @@ class CoordinatedWrites {
   #diskFull: Set<number> | undefined;
   /** Writes that exceed a limit of the store: the reason, and how many replicas refused for it. */
   #overLimit: Map<number, { readonly message: string; readonly owners: number }> | undefined;
-  /** Pending owners that also stand in for a former owner, by write. Each may do so once per write. */
+  /**
+   * The pending owners (new replicas during a rebalance) whose hint counts in place of a former owner, per write. Each may count once per
+   * write.
+   */
   #standIns: Set<string> | undefined;
   /** True once a node has reported that this node's clock lags. Hints stored after that do not count as acknowledgements. */
   #clockLags = false;
@@ -208,7 +213,7 @@ class CoordinatedWrites {
     this.#doneWithOne();
   }
 
-  /** A holder has stored everything except the records that it refused. */
+  /** Handles a node's acknowledgement: it has stored all records except those in `refusals`. */
   #onStored(asked: AskedHolder, refusals: readonly RefusedRecord[]): void {
     const { indexes, counts, hintFor, holder } = asked;
     const refused =
@@ -225,7 +230,8 @@ class CoordinatedWrites {
     let acknowledged = 0;
     for (const index of indexes) {
       if (refused?.has(index) === true) continue;
-      // Once a replica has refused the write, a round gives it a stronger guarantee than a hint.
+      // Once a replica has refused the write because its key is under consensus, hints stop counting: a Paxos round gives a stronger
+      // guarantee.
       const isCounted = hintFor === undefined || this.#agreed?.has(index) !== true;
       this.#tallies.add(counts, isCounted, index);
       if (this.#conclude(index)) acknowledged++;
@@ -310,7 +316,7 @@ class CoordinatedWrites {
         this.#noteLimit(index, refusal.message);
       return !refusalsOfTheRecord.has(refusal.code);
     });
-    // Hints come before the failure is counted, or the write would be given up too early.
+    // Request the hints before counting the failure; otherwise the write would be failed too early.
     if (this.#nodeContext.config.hintedHandoff !== false) this.#keepHints(asked, toHint);
     for (const index of indexes) {
       this.#tallies.add(asked.counts, false, index);

@@ -55,8 +55,8 @@ class RequestQueue<Request extends ClientRequest<never>> {
   }
 
   /**
-   * Dequeues a request after the gate has decided. A client's last write to a key must win, whichever of its writes the gate chose. So on
-   * admission the client's first request for that key starts, and on refusal its last request is refused.
+   * Dequeues a request after the gate has decided. A client's last write to a key must win, whichever of its writes the gate chose. So an
+   * admission starts the client's oldest queued request for that key, and a refusal goes to its newest.
    */
   take(
     { request: { client, token } }: QueuedRequest<Request>,
@@ -93,7 +93,7 @@ export class Coordinator implements ClientRequests {
   readonly #reads = new RequestQueue<ReadRequest>();
   readonly #writes = new RequestQueue<WriteRequest>();
   #isBeginDue = false;
-  /** The latest writes that are waiting for their timestamps. Later writes queue after them. */
+  /** Resolves once the writes that are waiting for their timestamps have been sent. Later writes queue after them. */
   #unstamped: Promise<void> | undefined;
   #stopping = false;
 
@@ -286,7 +286,7 @@ export class Coordinator implements ClientRequests {
       }
       const first = waiting.take(waiter, 'first');
       if (first !== undefined && this.#isOutOfReach(first.quorum)) {
-        // Meanwhile the node has failed to reach its peers.
+        // While the request waited, it turned out that too few peers are reachable.
         this.gate.leave(notMeasured, false);
         first.refuse(this.#withoutPeers);
         return;
@@ -338,7 +338,7 @@ export class Coordinator implements ClientRequests {
       if (outcome === undefined) this.#ofGroups().put([write]);
     };
     const reserved = this.#nodeContext.nodeClock.reserve();
-    // The process may also stall while it saves the upper bound of its clock.
+    // Check for a process stall after the clock's upper bound is saved, since the process may stall during that save too.
     const ready =
       reserved === undefined ? this.standstill.endsRead() : reserved.then(() => this.standstill.endsRead());
     if (ready === undefined && this.#unstamped === undefined) {

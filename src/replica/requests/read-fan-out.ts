@@ -14,7 +14,7 @@ import type { HeldRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
 import type { NodeContext } from '../node-context.ts';
 
-/** One batch in this many asks all N nodes, so that replicas outside the quorum are compared too. */
+/** On average, one of this many batches asks all N nodes, so that replicas outside the quorum are compared too. */
 const askAllOneIn = 32;
 
 export type Want = 'records' | 'fingerprints';
@@ -113,7 +113,7 @@ export class ReadFanOut {
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
     const tokens = want === 'fingerprints' ? tokenList(keys) : [];
     if (peers.length > 0) {
-      // A node that is asked later has less time, because the deadline stays.
+      // A node that is asked later has less time, because the deadline is fixed.
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicNow()));
       const request =
         want === 'records'

@@ -1,8 +1,10 @@
 /**
- * Reads one key whose replicas differ or are unsure: fetches and merges the versions that R of them hold.
+ * Reads one key whose replicas differ, or are unsure because they may have lost writes: fetches and merges the versions that R of them
+ * hold.
  *
- * Reads are monotonic (P5). If fewer than R of the replying nodes hold the newest version, it is written back before the client sees it, so
- * a later read can't miss it (Attiya, Bar-Noy, Dolev 1995). Other lagging replicas are repaired after the answer.
+ * Reads are monotonic (P5 in docs/internals/consensus.md). If fewer than R of the replying nodes hold the newest version, it is written
+ * back before the client sees it, so a later read can't miss it (Attiya, Bar-Noy, Dolev 1995). Other lagging replicas are repaired after
+ * the answer.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -52,7 +54,7 @@ export async function reconcileRead(
       continue;
     }
     if (outcome !== 'promised') return outcome;
-    // A promise blocks the write-back. Run a rewrite to decide which version is chosen, then read again (P5).
+    // A Paxos promise blocks the write-back. Run a round that rewrites the value, to decide which version is chosen, then read again (P5).
     const leftMs = question.deadlineMs - clock.monotonicNow();
     if (leftMs <= 0 || !(await agreement.settle(question.key, leftMs))) {
       return unavailable({ answered: 0, required: question.r, withinMs: question.timeoutMs });
@@ -101,7 +103,7 @@ class ReconciledRead {
 
   /**
    * `promised`: a replica refused the write-back because it has promised a higher ballot. `past`: a replica refused a version as stale, and
-   * too few replies remain without the replies that carried it.
+   * too few replies remain after discarding those that carried it.
    */
   async run(): Promise<ReadOutcome | 'promised' | 'past'> {
     const { r, holders } = this.#question;
@@ -137,14 +139,14 @@ class ReconciledRead {
     this.#wake();
   }
 
-  /** Adds a reply to the tally. Returns true if it is valid and its node vouches for it. */
+  /** Adds a reply to the tally. Returns true if it is valid and not marked as unsure. */
   #accept(from: NodeId, answer: HeldRecords | Fingerprints | undefined): boolean {
     if (answer === undefined || answer instanceof Fingerprints) return false;
     const { nodeClock, observer, config } = this.#nodeContext;
     const { key } = this.#question;
     const [record] = answer.records;
     if (record !== undefined) {
-      // Refuses a version from the far future, as everywhere: adopting it would bury later writes.
+      // Refuses a version from the far future, as everywhere: adopting it would make later writes lose to it.
       if (!nodeClock.observe(record)) {
         observer.count('clock.refused');
         return false;

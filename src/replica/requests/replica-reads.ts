@@ -2,8 +2,9 @@
  * The replica's side of reads. Returns records to a coordinator that answers a client, and fingerprints to a coordinator that only compares
  * versions.
  *
- * The node vouches for the partitions that it owns and for the hints that it stores. It also returns other records, but marks them as
- * unsure. It sends only fingerprints that it vouches for; for other keys the coordinator asks for the record.
+ * The node "vouches" for an answer if the answer is authoritative: the key is in a partition that this node owns and in which it has lost
+ * no acknowledged write, or the node stores a hint for the key. Other records are returned too, but marked as unsure. It sends only
+ * fingerprints that it vouches for; for other keys the coordinator asks for the record.
  */
 
 import { copyShort } from '../../core/bytes.ts';
@@ -111,9 +112,9 @@ export class ReplicaReads {
     const { token } = key;
     const partition = partitionOfHigh(token.high, partitions);
     if (!owns(partition)) {
-      // Even without a hint here, the replicas may hold a value.
+      // A fallback without a hint can't answer "not found": the replicas may hold a value.
       return store.findHinted(keyOf(key), token).then((hinted) => {
-        // A hint stays until it is replayed, even if its version is evicted.
+        // A hint is kept until it is replayed, even if its version has been evicted from its cache. Ignore such a hint.
         if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
         doubt(at);
         return undefined;
@@ -150,7 +151,7 @@ function onlyVouched(held: Fingerprints, isVouched: readonly boolean[] | undefin
   return vouched;
 }
 
-/** For a longer key, a copy costs as much as a view. */
+/** Longer keys are not copied into a reusable buffer: copying them costs as much as creating a view. */
 const lentBytesMax = 64;
 
 /**

@@ -15,7 +15,7 @@ import type { NodeContext } from '../node-context.ts';
 import type { PeerRank } from '../peers/peer-suspicion.ts';
 import { planRead } from './routing.ts';
 
-/** Read once, because every key is compared with them. */
+/** Destructured once, because these limits are checked for every key. */
 const { keysAtOnceMax } = limits;
 const { keysAtOnceBytesMax } = replicaLimits;
 /** Routes are cached for at most this many views. A view is the state (down, or a rank) of every member. */
@@ -168,7 +168,7 @@ export class RequestRoutes {
   }
 }
 
-/** The replicas that a read asks. During a move, those that remain owners come first. */
+/** The replicas that a read asks. During a move, replicas that will still own the partition afterwards come first. */
 function askingOrder({ before, after }: Holders): readonly NodeId[] {
   return [
     ...before.filter((owner) => after.includes(owner)),

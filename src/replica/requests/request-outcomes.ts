@@ -27,7 +27,7 @@ export interface RequestOptions {
    * past, and loses to all later writes (core/record/former-dot.ts). `context` is the version that it replaces.
    */
   readonly writtenAs?: Dot | undefined;
-  /** Called with the dot of a write before its value is encoded, so the callback may still modify the value. */
+  /** Called with the dot (version id) of a write before its value is encoded, so the callback may still modify the value. */
   readonly onStamped?: (dot: Dot) => void;
   /** The waiting client. If it disconnects while its request is queued, the request is dropped. */
   readonly client?: WaitingClient | undefined;
@@ -116,15 +116,15 @@ export interface KeyEntry {
   readonly key: Uint8Array;
   /** The digest of the record that has the key. All keys of a group share one version. */
   readonly digest: VersionDigest;
-  /** The place at which a key of a group is listed. Any other key is listed at its own token. */
+  /** The token at which a scan lists a key of a group, which is the group's token. Any other key is listed at its own token. */
   readonly place?: Token;
-  /** Given if the entry stands for a whole group: the number of its keys, expired ones included. */
+  /** Set if the entry stands for a whole group: the number of its keys, expired ones included. */
   readonly keysOfGroup?: number;
 }
 
-/** The place at which a page of a scan begins. */
+/** The position at which a page of a scan begins. */
 export interface ScanPlace extends Token {
-  /** The page starts after this key, within the key group at this place. */
+  /** The page starts after this key, within the key group at this token. */
   readonly behind?: Uint8Array;
 }
 
@@ -136,7 +136,7 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
    * listed them, so they may be outdated.
    */
   readonly prefix?: Uint8Array | undefined;
-  /** The same for records, below the layer of groups, which derives it from `prefix`. */
+  /** Like `prefix`, but for records. The layer that implements key groups derives it from `prefix`. */
   readonly filter?: KeyFilter | undefined;
   /** True if a page may end within a group; its `next` then has `behind`. Otherwise groups are listed whole. */
   readonly cutsGroups?: boolean;
@@ -152,7 +152,7 @@ export type ScanOutcome =
       readonly kind: 'page';
       /** In token order, tombstones and expired versions included. */
       readonly entries: readonly KeyEntry[];
-      /** The place at which the next page begins; undefined at the end. */
+      /** The position at which the next page begins; undefined at the end. */
       readonly next: ScanPlace | undefined;
     }
   | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;

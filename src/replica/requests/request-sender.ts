@@ -2,10 +2,11 @@
  * Sends admitted requests to the replicas of their keys. Requests with the same replicas are coordinated as a batch, and share one RPC to
  * each peer.
  *
- * A write gets a dot later than anything that this node or the client's context has seen. A write that is refused before it gets its dot
- * was applied nowhere.
+ * A write gets a dot (version id) that is later than every version that this node has seen, and than the client's causal context. A write
+ * that is refused before it gets its dot was applied nowhere.
  *
- * Replicas would refuse a plain write of a key under consensus. If this node is one of them, it knows that, and starts with a round (W6).
+ * Replicas would refuse a plain write of a key under consensus. If this node is a replica, it knows that in advance, and runs the write as
+ * a Paxos round right away (W6 in docs/internals/consensus.md).
  *
  * When the placement changes, requests in flight restart on the new replicas (`moveTo`). A write keeps its dot, so it takes effect once.
  *
@@ -42,8 +43,7 @@ import { WriteOrder } from './write-order.ts';
 type RefusedWrite = WriteOutcome & { readonly kind: 'refused' };
 
 /**
- * Receives the outcome of each request once. The outcome is undefined if its key is in a group now, and
- * nothing was done.
+ * Receives the outcome of each request once. The outcome is undefined if its key has joined a key group meanwhile; nothing was done then.
  */
 export type EndOfRequest<Request, Outcome> = (request: Request, outcome: Outcome | undefined) => void;
 
@@ -168,7 +168,10 @@ export class RequestSender {
     this.#nodeContext.calls.together(() => this.#sendPlain(plain, waitedMs, endPlain));
   }
 
-  /** False also for writes that the plain path refuses or treats specially. */
+  /**
+   * Whether a write goes straight to a Paxos round, because its key is under consensus. False for writes that the plain path refuses or
+   * treats specially.
+   */
   #needsRound(write: WriteRequest): boolean {
     const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
     if (!replica.holdsAgreed(write.token)) return false;

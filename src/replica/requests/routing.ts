@@ -1,5 +1,5 @@
 /**
- * Pure functions that choose which nodes to ask, from the placement table and which nodes are up. Liveness changes where a record is sent,
+ * Pure functions that choose which nodes to ask, based on the placement table and on liveness. Liveness changes where a record is sent,
  * never which nodes own it.
  */
 
@@ -32,9 +32,8 @@ export function placeHint(options: {
 }
 
 /**
- * The next healthy fallback that does not hold the write already. It prefers a zone without another holder,
- * because copies on one machine may be lost together. `insteadOf` did not take the write, so its zone is
- * free.
+ * The next healthy fallback that does not hold the write already. It prefers a zone without another holder, because copies on one machine
+ * may be lost together. `insteadOf` is the replica that missed the write, so its zone counts as unused.
  */
 export function nextFallback(
   preference: Preference,

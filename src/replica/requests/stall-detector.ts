@@ -15,7 +15,7 @@ import type { WaitingClient } from './admission-gate.ts';
 
 /** An idle process reads the clock this often. */
 const tickMs = 100;
-/** A shorter gap may be just a busy moment or a late timer. */
+/** The shortest gap between two clock readings that counts as a stall. A shorter gap may be just a busy moment or a late timer. */
 const standstillMsMin = 250;
 /** After a pause of the whole machine, the EOF may arrive a little later than the request before it. */
 const readWithinMs = 50;

@@ -21,7 +21,7 @@ export function problemWithKey(key: KeyBytes): Refusal | undefined {
   return { code: 'BAD_REQUEST', message: 'keys with the prefix @db0/steps/ are reserved for internal use' };
 }
 
-/** Why a version can't have this value and these fields; undefined if it can. */
+/** Validates the size of a value, its content type and its expiry. Returns the refusal, or undefined if they are valid. */
 export function problemWithVersion(
   { valueBytesMax }: { readonly valueBytesMax: number },
   version: {
@@ -44,7 +44,7 @@ export function problemWithVersion(
   }
 }
 
-/** Why a key can't have the result of this change; undefined if it can. */
+/** Like `problemWithVersion`, for the value that a change would write. */
 export function problemWithChange(
   config: { readonly valueBytesMax: number },
   change: Change,
@@ -67,7 +67,10 @@ export const tooLate: Refusal = {
   message: 'the X-Counts-Until deadline passed before the request could start; nothing was changed',
 };
 
-/** Refuses a plain write to a key whose home region is moving or is elsewhere; undefined if the write may run here. */
+/**
+ * Refuses a plain write to a key whose home region (the region that executes its writes) is moving or is elsewhere; undefined if the write
+ * may run here.
+ */
 export function problemWithHome(home: Home | undefined): Refusal | undefined {
   if (home?.kind === 'away') {
     const message = `this region follows ${home.region}, which takes the writes`;

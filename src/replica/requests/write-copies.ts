@@ -1,9 +1,10 @@
 /**
- * Tracks which nodes hold the plain writes of one batch, and whether a consensus round could still lose them (W2).
+ * Tracks which nodes hold the plain writes of one batch, and whether a consensus round could still lose them (W2 in
+ * docs/internals/consensus.md).
  *
- * A round that misses a write rewrites the older value under a higher ballot, and repair then overwrites the write. So a write is safe only
- * on a plain-write quorum, which every round intersects, or in hints, whose holders replay it (repair/replay-writes.ts). It takes W hints,
- * since up to W - 1 disks may be lost.
+ * A round that misses a write rewrites the older value under a higher ballot, and repair then overwrites the write. So a write is safe in
+ * only two cases. Either it is on a plain-write quorum, a set of replicas that every round intersects. Or it is in hints, whose holders
+ * replay it later (repair/replay-writes.ts); that takes W hints, since up to W - 1 disks may be lost.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -16,7 +17,7 @@ export class WriteCopies {
   /** The replicas that have replied, and for each the positions of the writes that it refused. */
   readonly #replicas: NodeId[] = [];
   readonly #refused: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
-  /** By the position of a write. */
+  /** The nodes that store a hint of each write, by the write's position in the batch. */
   #hintHolders: Map<number, Set<NodeId>> | undefined;
 
   /** `quorum` is the plain-write quorum, which intersects every prepare quorum. */
@@ -26,7 +27,7 @@ export class WriteCopies {
     this.#quorum = quorum;
   }
 
-  /** A replica has stored all writes but those that it refused. */
+  /** Records that a replica has stored all writes except those in `refused`. */
   addReplica(replica: NodeId, refused: Pick<ReadonlySet<number>, 'has'> | undefined): void {
     this.#replicas.push(replica);
     this.#refused.push(refused);
@@ -46,7 +47,7 @@ export class WriteCopies {
     return fewestOwners(this.#holders, (owner) => this.isAt(index, owner)) >= this.#quorum;
   }
 
-  /** Call it only for a write that W nodes hold. */
+  /** Whether no consensus round can lose the write. Call it only for a write that W nodes hold. */
   isSafe(index: number): boolean {
     const hints = this.#hintHolders?.get(index)?.size ?? 0;
     // Without hints, these W nodes are replicas.

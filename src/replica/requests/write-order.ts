@@ -1,8 +1,9 @@
 /**
  * Delays a write that goes straight to consensus until the earlier plain writes of its key have finished (W6). Replicas may refuse those
- * plain writes, and their rounds would then run later. With the delay, the last of a client's pipelined writes to a key still wins.
+ * plain writes, which would then be retried as consensus rounds, and overwrite the later write. With the delay, the last of a client's
+ * pipelined writes to a key still wins.
  *
- * Keys are told apart by some bits of their tokens only. A collision delays a write, and does no other harm.
+ * Keys are tracked in a fixed table, indexed by the low bits of their tokens. A collision delays a write, and does no other harm.
  */
 
 import type { Token } from '../../core/ring/token.ts';

@@ -1,4 +1,4 @@
-/** Applies the setting of the key prefixes that keep siblings, which can change at run time. */
+/** Applies the run-time setting that lists the key prefixes for which concurrent writes are kept as siblings. */
 
 import type { NodeConfig } from '../../core/config.ts';
 import type { SiblingKeys, SiblingPrefix } from '../../core/siblings/sibling-keys.ts';

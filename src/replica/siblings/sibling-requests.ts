@@ -31,7 +31,7 @@ import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from './siblin
 
 type WriteRequest = Parameters<SiblingsApi['write']>[0];
 
-/** The placeholder for the dot of a sibling that is being written: its record has the real dot. */
+/** The placeholder for the dot (version id) of a sibling that is being written: its record has the real dot. */
 const dotOfRecord = { wallMs: 0, counter: 0, actor: '' };
 
 export class SiblingRequests implements SiblingsApi {
@@ -124,7 +124,8 @@ export class SiblingRequests implements SiblingsApi {
     const { key, value, contentType = '', expiresAtMs = 0, context: _, ...options } = request;
     const sibling = { dot: dotOfRecord, contentType, expiresAtMs, value };
     const encoded = encodeSiblings({ siblings: isDelete ? [] : [sibling], seen }, true);
-    // Siblings with timestamps from before their key started to keep siblings would lose to a later plain write.
+    // The write's timestamp must be later than the time at which its key started to keep siblings. Otherwise it could lose to a plain write
+    // from before that time.
     const began = { wallMs: this.keys.sinceMs(keyBytes(key)), counter: 0 };
     const latest = [latestSeen(seen) ?? began, began].reduce((one, other) =>
       compareTimes(one, other) > 0 ? one : other,

@@ -9,7 +9,7 @@ export type SiblingsOutcome =
       readonly kind: 'found';
       /** At least one, oldest first; none is expired. */
       readonly siblings: readonly Sibling[];
-      /** A write that sends this context back replaces exactly these siblings. */
+      /** The causal context. A write that sends it back replaces exactly these siblings. */
       readonly context: string;
       /** True if the only sibling is a large collection from before the key kept siblings. Only a plain read returns all of it. */
       readonly isLong: boolean;
@@ -28,13 +28,11 @@ export interface SiblingsApi {
   /** The keys that keep siblings. Use this interface for exactly these keys, and the plain requests for all other keys. */
   readonly keys: SiblingKeys;
   read(request: Options & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
-  /** Replaces the siblings that the context names. All others stay beside the new one. */
+  /** Replaces the siblings that the context covers. All other siblings are kept alongside the new value. */
   write(
     request: Options & Omit<PutRequest, keyof RequestOptions> & { readonly context?: string | undefined },
   ): Promise<SiblingWriteOutcome>;
-  /**
-   * Deletes the siblings that the context names; without a context, the siblings that this node reads now.
-   */
+  /** Deletes the siblings that the context covers. Without a context, reads the key first and deletes the siblings that it finds. */
   delete(
     request: Options & { readonly key: Uint8Array; readonly context?: string | undefined },
   ): Promise<SiblingWriteOutcome>;

@@ -1,12 +1,12 @@
 /**
- * Briefly freezes the ledgers on this node. While all nodes are frozen, no transaction commits and no transaction record is removed. So
- * backups that all finish during the freeze contain the same transactions.
+ * Briefly freezes this node's replicas of the ledgers, the keys that store transaction records. While all nodes are frozen, no transaction
+ * commits and no transaction record is removed. So backups that all finish during the freeze contain the same transactions.
  */
 
 import type { Clock } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
 
-/** A node whose backup can finish at the same moment as the backups of other nodes. */
+/** A node whose backup can be coordinated with the backups of other nodes, so that all finish during the same freeze. */
 export interface CopiesWithOthers {
   readonly backup: Store['backup'];
   /** See `LedgerFreeze.begin`. */

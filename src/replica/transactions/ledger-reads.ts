@@ -1,11 +1,11 @@
 /**
- * Reads that find a write intent (core/record/write-intent.ts). The transaction record decides between the before and the after image (T6
- * in docs/internals/consensus.md). A read never waits for the transaction.
+ * Reads that find a write intent (core/record/write-intent.ts). The transaction record, which is stored under an internal key called a
+ * ledger, decides between the before and the after image (T6 in docs/internals/consensus.md). A read never waits for the transaction.
  *
  * 1. If the transaction record says committed, return the after image.
  * 2. Otherwise the transaction has not committed, or it committed so long ago that its record was removed. In the latter case a majority
- *    holds later versions, so read the key again. A record that says aborted proves no more: a slow node may add it after the commit was
- *    removed.
+ *    holds later versions, so read the key again. The same applies if the record says aborted, because a slow node may add an abort record
+ *    after the commit record was removed.
  * 3. If the second read also finds an intent, return the before image of that intent. It was the value at some time between the two reads.
  */
 

@@ -60,7 +60,7 @@ export interface TransactionLedgersOptions {
 export interface Transaction {
   readonly dot: Dot;
   readonly ledger: Uint8Array;
-  /** The keys of its records. */
+  /** The keys of the records that the transaction reads or writes. */
   readonly keys: readonly Uint8Array[];
 }
 
@@ -83,7 +83,7 @@ interface SharedChange {
 
 export class TransactionLedgers {
   readonly #options: TransactionLedgersOptions;
-  /** The transaction states by dot. Aborted transactions are remembered for a while. */
+  /** The transaction states by dot (the transaction's ballot, which serves as its id). Aborted transactions are remembered for a while. */
   readonly #states = new Map<string, TransactionState>();
   /** Ledgers for which a cleanup is scheduled. */
   readonly #cleaning = new Set<string>();
@@ -322,7 +322,10 @@ export class TransactionLedgers {
     }
   }
 
-  /** Schedules a cleanup for the last records of a ledger. Earlier records are removed whenever another transaction commits. */
+  /**
+   * Schedules a cleanup of the transaction records that remain once a ledger is idle. On a busy ledger, each commit removes the obsolete
+   * records.
+   */
   async #cleanSoon(ledger: Uint8Array): Promise<void> {
     const name = keyText(keyBytes(ledger));
     if (this.#cleaning.has(name)) return;
