@@ -7,8 +7,8 @@ export const storageLimits = {
   /** Default maximum size of a value. The setting `valueBytesMax` may raise it up to `valueBytesCeiling`. */
   valueBytesDefault: 8 * mebibyte,
   /**
-   * Replicas that may each accept a sibling of one key during a network partition. The record that joins all these siblings still
-   * has a valid size.
+   * The number of replicas that may each accept siblings of one key during a network partition, without the merged record exceeding the
+   * size limit.
    */
   siblingWritersMax: 4,
   /** A larger value would block a peer connection for too long. Applications should split it. */

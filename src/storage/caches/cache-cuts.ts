@@ -2,8 +2,9 @@
  * The eviction cutoff of each cache that a store knows. Versions with timestamps up to the cutoff are evicted
  * (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
- * A cutoff never decreases, and outlives its cache, since old disks of other nodes may still hold earlier versions. A key gets the
- * latest cutoff among all of its prefixes. A prefix marked `isApart` ignores the cutoffs of shorter prefixes.
+ * A cutoff never decreases, and is kept even after its cache is removed from the settings, since old disks of other nodes may still hold
+ * earlier versions. A key gets the latest cutoff among all of its prefixes. A prefix marked `isApart` ignores the cutoffs of shorter
+ * prefixes.
  */
 
 import type { CacheCut } from '../../core/caches/cache-limits.ts';
@@ -71,7 +72,10 @@ export class CacheCuts {
     return this.#latestMs === never ? 0 : Math.max(0, this.cutOf(this.nameOf(key)));
   }
 
-  /** Intents are evicted too. An intent that stayed would outlive the versions that replaced it, and bring back its before image. */
+  /**
+   * Whether a version is evicted. This applies to write intents too: an intent that stayed would outlive the versions that replaced it, and
+   * bring back the value from before its transaction.
+   */
   isGone(version: TimestampedVersion): boolean {
     const { wallMs } = version;
     return wallMs <= this.#latestMs && wallMs <= this.cutOf(this.nameOf(version));
@@ -80,7 +84,7 @@ export class CacheCuts {
   /** Throws `STALE_VERSION` for an evicted version, so that it can't come back. */
   check(version: TimestampedVersion): void {
     if (!this.isGone(version)) return;
-    const message = `the version with timestamp ${version.wallMs} is not above the eviction cutoff of its cache`;
+    const message = `this version counts as evicted: its timestamp ${version.wallMs} is at or before its cache's eviction cutoff`;
     throw new StoreError('STALE_VERSION', message);
   }
 

@@ -12,9 +12,9 @@
  *   {"format":1,"crc":"<8 hex digits>","state":{"cuts":[{"prefix":"cache:","cutMs":1797764919169}],
  *    "settings":{"caches":[{"prefix":"cache:","bytes":2000000000}],"setAtMs":1797764900000}}}
  *
- * The actor ordinal of an index slot also identifies the cache of its key (`ActorTable`). When a cache is added, the existing keys
- * are read once to label their slots. Once all keys of a prefix are labelled, the actor table, and so each checkpoint, gets an
- * entry for that prefix with an empty actor.
+ * An index slot has no field for the cache of its key. Instead, its actor ordinal stands for a pair of writer and cache (`ActorTable`).
+ * When a cache is added, the existing keys are read once to label their slots in this way. Once all keys of a prefix are labelled, an entry
+ * with that prefix and an empty actor is added to the actor table, so that checkpoints record that the labelling is complete.
  */
 
 import { AgeBytes, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -97,7 +97,7 @@ export class StoreCaches {
   #settings: CacheSettings = { caches: [], setAtMs: 0 };
   #recovered: RecoveredIndex | undefined;
   #store: ServedStore | undefined;
-  /** The last change of the file, and the last measurement; neither rejects. */
+  /** The latest queued write of the file, and the latest queued measurement. Neither `Promise` rejects. */
   #changing: Promise<unknown> = Promise.resolve();
   #measuring: Promise<unknown> = Promise.resolve();
   #naming: Promise<void> | undefined;
@@ -245,7 +245,7 @@ export class StoreCaches {
     return true;
   }
 
-  /** A read error may be transient. Without its label, such a key would never be evicted here. */
+  /** Retries the keys that were unreadable, since a read error may be transient. Without its label, a key would never be evicted here. */
   #nameReadableAgain(): void {
     this.#unnamed = this.#unnamed.filter((token) => {
       const table = this.#open.index.own.table(token);
@@ -398,7 +398,7 @@ export class StoreCaches {
     return entries.keySync(index.placeOf(table, slot), 0, table.tokenAt(slot));
   }
 
-  /** Visits all slots of the own key space. `visit` returns whether it has removed the slot. */
+  /** Visits the index slots of all records that this node stores as a replica. `visit` returns whether it has removed the slot. */
   async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
     for (const [partition, table] of this.#open.index.own.tables.entries()) {
       await this.#walk.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
@@ -411,7 +411,7 @@ export class StoreCaches {
   }
 }
 
-/** Estimates a share from a sample. The first entries will do, since hashes determine their order. */
+/** Estimates the bytes of matching keys from a sample. The first keys are a random sample, since they come in hash order. */
 class Sample {
   readonly #size: number;
   #seen = 0;

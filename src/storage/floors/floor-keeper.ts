@@ -9,6 +9,9 @@
  *
  * One raise runs at a time. After a crash the next start finishes the work, and forgets collectable versions before it serves any
  * request. After a checkpoint of format 2, versions whose expiry must be read from the log follow in the background.
+ *
+ * The tombstone floor of a partition is its GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
+ * To "forget" a version is to remove it from the index.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -110,13 +113,13 @@ export interface SweepResult {
 }
 
 interface SweepOptions {
-  /** Whether to read the expiries that slots lack. */
+  /** Whether to read an expiry from the log if the index slot lacks it. */
   readonly readsExpiries: boolean;
   readonly signal: AbortSignal;
 }
 
 /**
- * Forgets versions below the floor that read as an absent key: tombstones, and values that had expired by then.
+ * Forgets the collectable versions: tombstones below the floor, and values that had expired by the time of the floor.
  *
  * Forgetting a version removes its slot. Its entry stays in the log until compaction has removed all versions
  * that it superseded. A sweep walks the slots of a partition in memory, which have the exact expiries.

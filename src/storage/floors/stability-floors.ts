@@ -1,6 +1,10 @@
 /**
  * The tombstone floor of each partition, and the check of incoming records against it.
  *
+ * The tombstone floor of a partition is its GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
+ * Purged versions are called "forgotten". A node "vouches" for a partition if it has lost no acknowledged write there, so that its "not
+ * found" is authoritative.
+ *
  * A floor never decreases, because old disks of other nodes may hold forgotten versions for ever. An empty region that begins to
  * follow another region starts without floors. All floors are in one small file, which is replaced as a whole. If the file is
  * corrupt, the store starts without floors, and has lost track of forgotten versions. Its "not found" is then not authoritative
@@ -94,10 +98,10 @@ export class StabilityFloors {
   }
 
   /**
-   * Decides whether to store a record that would change the store. A collectable record of an absent key is `forgotten`, since the
-   * key reads as absent either way. Throws `STALE_VERSION` for other records at or below the floor, because the replicas are
-   * already in sync up to the floor. Such records are accepted while the node doesn't vouch for the partition, and from a former
-   * owner that returns them.
+   * Decides whether to store a record that would change the store. Returns `forgotten` for a purgeable tombstone or expired value of an
+   * absent key, since the key reads as absent either way. Throws `STALE_VERSION` for other records at or below the floor, because the
+   * replicas are already in sync up to the floor. As an exception, such records are stored if they are not purgeable, and either the node
+   * doesn't vouch for the partition or a former owner hands them back.
    */
   admit(record: StoredRecord, isHeld: boolean, path: MergePath): 'stored' | 'forgotten' {
     const partition = partitionOf(record.token, this.#floors.length);
@@ -215,7 +219,7 @@ export async function publishFloors(options: {
   readonly path?: string;
 }): Promise<void> {
   const bytes = options.floors.encode(options.raises, options.checksum);
-  // This must work on a full disk too, since only a floor allows removing deletes.
+  // This must work on a full disk too, since tombstones can be purged only after the floor has risen.
   await publishVitalFile(options.disk, options.path ?? floorFileName, bytes);
 }
 

@@ -1,6 +1,6 @@
 /**
- * A dictionary of key branches (first key segments, core/key-branch.ts), with a key count for each. It lets listings skip keys
- * without reading them. Each index slot of the own key space has a 16-bit branch ordinal:
+ * A dictionary of key branches (first key segments, core/key-branch.ts), with a key count for each. It lets prefix scans skip keys without
+ * reading them. The index slot of each of the node's own records has a 16-bit branch ordinal:
  *
  *   0              unknown: the slot came from a checkpoint of format 2, and its key has not been read since
  *   1              the key has no branch
@@ -53,12 +53,15 @@ class Branch {
 }
 
 export class BranchTable implements SlotTally {
-  /** Set while a checkpoint is written. It writes the names last, and they must still match the slots that it has copied. */
+  /**
+   * While set, ordinals are not reused. A checkpoint sets it, because it writes the names last, and they must match the slots copied
+   * earlier.
+   */
   keepsNames = false;
   readonly #byOrdinal: Branch[] = [new Branch(unknownBranch), new Branch(noBranch), new Branch(tagBranch)];
   readonly #hashed = new Branch(firstHashed);
   readonly #byHash = new Map<number, Branch[]>();
-  /** Entries without slots. Other branches take their ordinals once the dictionary is full. */
+  /** Entries that no slot refers to. Once the dictionary is full, their ordinals are reused for new branches. */
   readonly #unused = new Set<Branch>();
 
   /** Number of slots whose branch is unknown. */

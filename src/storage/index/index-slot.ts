@@ -23,12 +23,12 @@ import type { RunningSum } from '../../core/tree/version-sum.ts';
 export interface SlotEntry {
   readonly tokenHigh: number;
   readonly tokenLow: number;
-  /** The dot's time; its actor is `actorOrdinal`. */
+  /** The timestamp of the version. Together with the actor (its writer), it identifies the version. */
   readonly wallMs: number;
   readonly counter: number;
   /** The version's CRC-32. */
   readonly checksum: number;
-  /** Ordinals below 2^16, from the tables of actors and segments. */
+  /** Ordinals below 2^16, from the tables of actors (writers) and segments. */
   readonly actorOrdinal: number;
   readonly segmentOrdinal: number;
   /** Start of the entry in its segment, and its length, which is below 2^27. */
@@ -39,7 +39,7 @@ export interface SlotEntry {
   readonly expires: boolean;
   /** In wall ms; 0 without an expiry, or while it is unknown. */
   readonly expiresAtMs: number;
-  /** An ordinal of the `BranchTable` in the own key space; 0 in others. */
+  /** The `BranchTable` ordinal of the key's first segment; 0 for hints, promises and pages. */
   readonly branchOrdinal: number;
   /** Whether it is a consensus version. */
   readonly agreed: boolean;
@@ -111,7 +111,7 @@ export function slotFlags(record: { readonly tombstone: boolean; readonly expire
   return occupiedFlag | (record.tombstone ? tombstoneFlag : 0) | (record.expiresAtMs === 0 ? 0 : expiresFlag);
 }
 
-/** Whether a slot with these flags holds an open version. */
+/** Whether a slot with these flags holds a write intent. */
 export function isIntentSlot(flags: number): boolean {
   return (flags & intentFlags) === intentFlags;
 }
@@ -257,7 +257,7 @@ export function findSelected(
 ): number {
   const end = Math.min(to * slotWords, words.length);
   for (let at = from * slotWords; at < end; at += slotWords) {
-    // Without a branch on whether the slot is occupied, which no CPU can predict.
+    // Avoids a conditional jump on whether the slot is occupied, which no CPU can predict.
     if (((selected[branchIn(words, at)] ?? 0) & ((words[at + 7] ?? 0) >>> 31)) !== 0) return at / slotWords;
   }
   return -1;
@@ -294,7 +294,7 @@ export function areSortedSlots(packed: Uint32Array): boolean {
   return true;
 }
 
-/** The versions that a sum includes, and the number of slots that it may visit in one event-loop tick. */
+/** The versions to include in a range hash, and the number of slots that may be visited in one event-loop tick. */
 export interface SlotRange {
   readonly last: Token;
   readonly upToMs: number;
@@ -302,8 +302,8 @@ export interface SlotRange {
 }
 
 /**
- * Adds the intact versions of the slots from `at` on to a sum, up to a token and a time. If the budget runs out, it stops at
- * the next new token and returns its position; otherwise -1.
+ * Adds the intact versions in the slots from `at` on to a Merkle hash (`sum`), up to the range's last token and timestamp. If the budget
+ * runs out, it stops before the next new token and returns that position; otherwise it returns -1.
  */
 export function addSlotRange(words: Uint32Array, at: number, sum: RunningSum, range: SlotRange): number {
   const { budget, upToMs, last } = range;

@@ -1,10 +1,9 @@
 /**
  * A set-associative cache of the keys of recent entries, so that most lookups need not read a key from the log to compare it.
  *
- * Distinct keys may have equal tokens. But a dot identifies one write, and that write has one key. So a cached key belongs to every
- * index slot with the same token and version. It stays valid until a new key in its set overwrites it. The cache is bounded and
- * outside the heap, like `replica/arrival-memory.ts`. Long keys are not cached: reading their entry adds little to what they cost
- * anyway.
+ * Distinct keys may have equal tokens. But a version id (timestamp and actor) identifies one write, and that write has one key. So a cached
+ * key belongs to every index slot with the same token and version. It stays valid until a new key in its set overwrites it. The cache is
+ * bounded and outside the heap, like `replica/arrival-memory.ts`. Long keys are not cached: reading their entry adds little to their cost.
  */
 
 import { copyShort, equalRanges } from '../../core/bytes.ts';
@@ -20,12 +19,11 @@ const slotWords = 16;
 const keyOffset = 24;
 const keyBytesMax = 4 * slotWords - keyOffset;
 /**
- * Slots in a set; a token may take any slot of its set. In a half-full memory, single slots would displace a
- * fifth of the keys, and sets of four would displace one in fifty. Each displaced key costs a read of the log
- * at its next write.
+ * Slots in a set; a token may take any slot of its set. When half full, a direct-mapped cache would displace a fifth of the keys, and sets
+ * of four would displace one in fifty. Each displaced key costs a read of the log at its next write.
  */
 const ways = 8;
-/** Initial slots: enough for a node in a simulation, which starts thousands. */
+/** Initial number of slots. It is small because simulations start thousands of nodes. */
 const slotsMin = 256;
 
 export class KeyMemory {
@@ -46,7 +44,7 @@ export class KeyMemory {
     this.#bytes = new Uint8Array(this.#words.buffer);
   }
 
-  /** Remembers the key, if it is short, of the version in the index slot whose words begin at `from`. */
+  /** Caches `key`, unless it is long, for the index slot whose words begin at `from`. */
   remember(key: KeyBytes, slots: Uint32Array, from: number): void {
     const { source, keyStart, keyLength } = key;
     if (keyLength > keyBytesMax) return;

@@ -7,7 +7,7 @@
  * slots hold ascending tokens; no entry is before its home; no empty slot is between an entry and its home. So a lookup is a short
  * probe, and a scan in token order walks the array. Nothing wraps around: a few slack slots follow the last home.
  *
- * The table also keeps the sum of its intact versions, for comparing replicas (`core/tree/version-sum.ts`).
+ * The table also maintains the Merkle hash ("sum") of its intact versions, for comparing replicas (`core/tree/version-sum.ts`).
  *
  * Distinct keys may have equal tokens, so several slots may share a token, and the caller compares keys. Lookups become linear
  * if a client chooses such keys, but stay correct.
@@ -48,9 +48,9 @@ const loadMax = 0.85;
 /** Small steps cost a few more copies, and keep the worst case at 40 / 0.85 × 1.25 = 59 bytes a key. */
 const growthFactor = 1.25;
 /**
- * An entry this many slots from its home means that tokens are spread unevenly: an ordered transfer has filled one end, or
- * handoff has drained it. Hashed tokens stay within 64 at any load up to the maximum. The table then spreads over more homes, up
- * to eight a key.
+ * If an entry is this many slots from its home, the tokens are spread unevenly: a transfer in token order has filled one end of the table,
+ * or handoff has drained it. Evenly spread tokens stay within 64 slots at any load up to the maximum. An uneven table is enlarged, up to
+ * eight home slots per key.
  */
 const displacementMax = 64;
 const homesPerKeyMax = 8;
@@ -434,7 +434,7 @@ export class PartitionIndex {
       this.#capacity *= 2;
       placed = this.#place(source);
     }
-    // The garbage collector would keep the old arrays of many tables at once.
+    // Frees the old array now. The garbage collector would keep the old arrays of many tables at once.
     giveBack(this.#words);
     this.#words = placed.words;
     this.#emptyBelow = 0;

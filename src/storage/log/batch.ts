@@ -44,7 +44,7 @@ interface SummedPiece {
 export class Batch<Entry = unknown, Rows = unknown> {
   /** In log order. */
   readonly entries: Entry[] = [];
-  /** Entries that are rows of numbers instead of objects; undefined if there are none. */
+  /** Bookkeeping for entries that is packed into a typed array instead of objects (write/staging.ts); undefined if there is none. */
   rows: Rows | undefined = undefined;
   /** Callers that wait for the batch without an entry of their own. */
   readonly #settled: ((error: Error | undefined) => void)[] = [];
@@ -74,7 +74,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     return this.#count;
   }
 
-  /** Number of separate arrivals among its entries. All entries that a client or peer sends at once are one arrival. */
+  /** Number of arrivals among the entries. An arrival is a group of entries that a client or peer sent together. */
   get arrivals(): number {
     return this.#arrivals;
   }
@@ -128,7 +128,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     return batchOffset;
   }
 
-  /** Copies a run of whole entries and returns its start. `checksum` is the run's checksum, if known. */
+  /** Copies consecutive encoded entries (a "run"), and returns their offset in the batch. `checksum` is the run's checksum, if known. */
   appendRun(run: ByteRange, count: number, checksum?: number): number {
     const batchOffset = this.bytes;
     const length = run.end - run.start;
@@ -230,7 +230,7 @@ export class RunCopy<Entry = unknown, Rows = unknown> {
     return this.batch.bytes + start - this.#start;
   }
 
-  /** Copies the chosen entries, before a record that is not stored or at the end. */
+  /** Copies the entries chosen so far. Must be called before a record is skipped, and after the last record. */
   close(): void {
     if (this.#count === 0) return;
     const { source, start, end, checksum } = this.#run;

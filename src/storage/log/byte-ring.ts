@@ -6,10 +6,7 @@
  */
 
 const firstBytes = 64 * 1024;
-/**
- * Short copies share pieces of memory of this size, like the short arrays of byte-pool.ts. A longer copy gets
- * a piece of its own.
- */
+/** Short copies are allocated from shared buffers of this size, as in byte-pool.ts. A longer copy gets a buffer of its own. */
 const pieceWords = 4 * 1024;
 const sharedWordsMax = 256;
 

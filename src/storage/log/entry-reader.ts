@@ -121,8 +121,8 @@ export class EntryReader {
   }
 
   /**
-   * Reads and verifies the record at a place. Throws `RECORD_CORRUPT`, or `DISK_READ_FAILED` if the disk refuses the read. Both
-   * are reported as corruption first.
+   * Reads and verifies the record at a place. Throws `RECORD_CORRUPT`, or `DISK_READ_FAILED` if the disk refuses the read. In both cases it
+   * calls `onDamage` first.
    */
   async record(place: EntryPlace, nameLength: number): Promise<StoredRecord> {
     if (place.length <= storageLimits.synchronousReadBytesMax) return this.recordSync(place, nameLength);

@@ -4,9 +4,9 @@
  * Entries become visible in batch order, once their batch is as durable as configured. An idle log commits at the end of the
  * event-loop tick, so all writes of a tick share an fsync.
  *
- * On a slow disk a batch waits a moment for more writes, like PostgreSQL's `commit_delay` and
- * `commit_siblings`. It waits only if the writes came in several arrivals, and an fsync takes several times as
- * long as the wait. One or two writing clients never wait, however much each brings at once.
+ * On a slow disk a batch waits a moment for more writes, like PostgreSQL's `commit_delay` and `commit_siblings`. It waits only if an fsync
+ * takes several times as long as the wait, and if the writes came in several arrivals (groups of entries that a client or peer sent
+ * together). So one or two writing clients never wait, however many writes each sends at once.
  *
  * A large value gets a batch of its own. Until its write begins, a few batches of later small entries may overtake it. The order
  * between keys doesn't matter. An entry always stays after the entries that its merge compared it with.
@@ -65,8 +65,8 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends an entry to a queued batch. With `staged`, it goes into the last batch, so that it overtakes no staged entry. Throws
-   * `OVERLOADED` past `storageLimits.logQueueBytesMax`.
+   * Appends an entry to a queued batch. If `follows` is `staged`, the entry goes into the last batch, so that it overtakes no queued entry.
+   * Throws `OVERLOADED` past `storageLimits.logQueueBytesMax`.
    */
   append(
     kind: number,
@@ -84,9 +84,9 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends the entries of a run that `choose` takes to the last batch, so that they overtake no staged entry. Throws `OVERLOADED`
-   * like `append`. Returns false, and does nothing, if small entries should overtake the last batch. Pages stay in one batch with
-   * the versions that need them.
+   * Appends those entries of `run` that `choose` selects. They go into the last batch, so that they overtake no queued entry. Throws
+   * `OVERLOADED` like `append`. Returns false, and does nothing, if the last batch is large and small entries should overtake it. A run
+   * with B+tree pages is always appended, so that pages stay in one batch with the versions that need them.
    */
   appendRun(run: EntryRun, choose: (copy: RunCopy<Entry, Rows>) => void): boolean {
     const bytes = run.end - run.start;

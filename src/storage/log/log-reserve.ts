@@ -15,10 +15,10 @@ const path = `${logDirectory}/${fileName}`;
 /** Space for deletes until compaction has freed more, as a share of a segment: for an empty log, and for a large log. */
 const deletesOfSegment = { atFirst: 1 / 64, most: 1 / 8 };
 const deletesOfLog = 1 / 64;
-/** The share of an undersized reserve that compaction keeps. It is large, because many deletes free nothing on this node. */
+/** If the reserve is too small, this share of it is kept for compaction. It is large, because many deletes free nothing on this node. */
 const keptShare = 7 / 8;
 
-/** Gives some bytes of the reserve to another file, whether a store is open or not. Returns false if there are none. */
+/** Shrinks the reserve by `bytes` to make room for another file. Works without an open store. Returns false if the reserve was empty. */
 export async function cutLogReserve(disk: Disk, bytes: number): Promise<boolean> {
   const file = await disk.open(path, 'readwrite').catch(() => undefined);
   if (file === undefined) return false;
@@ -75,8 +75,7 @@ export class LogReserve {
           await file.write([zeros.subarray(0, wanted - at)], at);
         }
       } catch (error) {
-        // Only a reserve that is too small for compaction is divided again: dividing at every failure would leave compaction
-        // nothing.
+        // Recompute compaction's share only if the file is smaller than that share. Doing so at every failure would shrink it to nothing.
         const bytes = await file.size();
         if (this.#forCompaction === 0 || bytes < this.#forCompaction) this.#forCompaction = bytes * keptShare;
         throw error;

@@ -1,16 +1,16 @@
 /**
  * Writes batches to the end of the log, one at a time, and handles disk failures:
  *
- * - A full disk: the write is truncated and the batch refused; the next batch tries again. A batch that frees space may use
- *   the reserve.
+ * - A full disk: the write is truncated and the batch refused; the next batch tries again. A batch that frees space may use the disk space
+ *   that is held back for this purpose (the reserve, log-reserve.ts).
  * - Any other failed write: the segment is sealed at its last good batch, and the next batch starts a new segment. Recovery
  *   copes with the bytes past that batch.
  * - A failed fsync: every further write is refused, and nothing is retried, because the page cache may differ
  *   from the disk (Rebello et al. 2020, "Can applications recover from fsync failures?"). Only a restart,
  *   which reads the disk, helps.
  *
- * After a full disk or a failed write, that state is reported until `tryDisk` finds a margin of free space, even if a small batch
- * succeeds earlier: operators must see a steady state.
+ * After a full disk or a failed write, the state stays `full` or `read-only` until `tryDisk` finds enough free space, even if a small batch
+ * succeeds first, so that the state does not flap.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -106,8 +106,8 @@ export class LogWriter {
   }
 
   /**
-   * Writes a batch and makes it as durable as configured. Rejects with the error for its entries. `frees` returns whether the batch
-   * eventually frees space, so that it may use the reserve.
+   * Writes a batch and makes it as durable as configured. On failure, rejects with the error to report for every entry of the batch.
+   * `frees` returns whether the batch eventually frees space, so that it may use the reserve.
    */
   async write(batch: Batch, frees: () => boolean): Promise<BatchPlace> {
     if (this.#state === 'failed') throw this.failedError();
@@ -182,7 +182,7 @@ export class LogWriter {
       }
     } catch {
       this.#refusedAtMs = clock.monotonicNow();
-      // That much space may never be free again, while smaller batches would fit.
+      // Require less space next time: that much may never be free again, while smaller batches would fit.
       this.#refusedBytes /= 2;
       return;
     }
@@ -274,14 +274,14 @@ export class LogWriter {
     });
   }
 
-  /** Truncates the file of a finished segment to its end, which zeros or older content may follow. */
+  /** Truncates a sealed segment's file after its last batch, removing preallocated zeros or the stale content of a recycled file. */
   async #cutSurplus(segment: Segment): Promise<void> {
     const hasZeros = await this.#preallocation?.reachesBeyond(segment.end);
     if (hasZeros !== true && segment.isReused !== true) return;
     try {
       await segment.file.truncate(segment.end);
     } catch (error) {
-      // Recovery recognises the older bytes by their batch mark.
+      // This is harmless: recovery ignores stale batches, because their header carries the random batch mark of another segment.
       const fields = { file: segment.path, offset: segment.end, error: errorMessageOf(error) };
       this.#options.observer.log(
         'warn',
@@ -307,8 +307,8 @@ export class LogWriter {
   }
 
   /**
-   * Starts the timer of durability `interval`. There is at most one, so the first write waits no longer than
-   * configured.
+   * Starts the fsync timer of the durability mode `interval`. A running timer is not restarted, so no write waits longer than the interval
+   * for its fsync.
    */
   #syncLater(): void {
     const { durability, clock } = this.#options;

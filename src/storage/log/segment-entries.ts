@@ -39,16 +39,16 @@ export interface SegmentWalk {
 }
 
 /**
- * All entries in log order. The walk yields to the event loop between portions, so that clients need not
- * wait. It marks a corrupt segment as such.
+ * Yields all entries in log order, and pauses between portions so that clients need not wait. Sets `segment.damaged` if the segment is
+ * corrupt.
  */
 export function segmentParts(segment: Segment, options: SegmentWalk): AsyncGenerator<SegmentPart> {
   return marking(segment, walk(segment, options));
 }
 
 /**
- * Walks only the entries at these ascending offsets, and verifies each alone. Their exact sequences are
- * unknown: the reported sequences ascend too, and never exceed the true ones.
+ * Walks only the entries at these ascending offsets, and verifies each separately. Their exact log sequence numbers are unknown: the
+ * reported numbers ascend too, and never exceed the true numbers.
  */
 export function segmentPartsAt(
   segment: Segment,

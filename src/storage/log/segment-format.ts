@@ -84,7 +84,7 @@ export interface EntryView {
   readonly payloadStart: number;
 }
 
-/** Removes every version of a key up to and including a dot. */
+/** A log entry that removes, from this store only, every version of a key up to and including the version id `dot`. */
 export interface Drop {
   readonly key: Uint8Array;
   readonly dot: Dot;

@@ -1,6 +1,9 @@
 /**
  * Reads a segment batch by batch and decides which bytes to trust.
  *
+ * The batch mark is a random number that identifies a segment and starts each of its batches. A "sequence" is a log sequence number: the
+ * count of entries appended before a given point.
+ *
  * A batch is valid if its mark, sequence and checksum are correct. After a bad batch the scan looks for the next good batch, and
  * reports the bytes between as corrupt. Entries in between are still recovered if their own checksum is correct, unless the file
  * was reused: then they may be remains of its earlier segment.

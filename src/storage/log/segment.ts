@@ -2,6 +2,9 @@
  * An open segment file with its counters, and the table that gives segments the short ordinals of index
  * slots.
  *
+ * A "drop" is a log entry that removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the
+ * count of entries appended before a given point.
+ *
  * Segments are read by position, so one open file serves all readers. A segment that compaction has replaced is retired: it stays
  * readable until its last reader is done, and is then closed.
  */
@@ -44,13 +47,13 @@ export class Segment implements SegmentName {
   /** Bytes of drops. They must be kept while an older segment may hold the entries they removed. */
   dropBytes = 0;
   /**
-   * Bytes of entries that were forgotten below the tombstone floor, and of drops in the own key space. A replay needs them while an
-   * older segment may hold the versions that they superseded.
+   * Bytes of purged tombstones and expired values, and of drops of the node's own records. A replay needs these entries while an older
+   * segment may hold the versions that they superseded.
    */
   collectedBytes = 0;
   /**
-   * Entries before this sequence supersede no entry of this segment, nor of the files that it replaced as long as a crash may bring
-   * those files back. 0 if no compaction has written the segment.
+   * No entry of this segment was superseded by an entry before this sequence. The same holds for the files that this segment replaced, as
+   * long as a crash may bring them back. 0 if no compaction has written the segment.
    */
   cleanSequence = 0;
   /** Live bytes right after a compaction that wrote live entries only; -1 for all other segments. */
@@ -67,7 +70,7 @@ export class Segment implements SegmentName {
   tailBase = 0;
   /** A part of the segment is unreadable. Compaction then copies only entries to which the index points. */
   damaged = false;
-  /** Live bytes at the time when that copy failed too. The next attempt waits until fewer bytes are live. */
+  /** The value of `liveBytes` when even the copy of only the live entries failed. The next attempt waits until fewer bytes are live. */
   unreadableLiveBytes = Infinity;
   #readers = 0;
   #retired = false;

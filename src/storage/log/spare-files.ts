@@ -5,8 +5,8 @@
  * bytes sends only those bytes to the disk. PostgreSQL and RocksDB reuse their logs for the same reason
  * (docs/decisions/0035-syncs-without-growth.md).
  *
- * The old content remains after the new bytes, and after a power cut perhaps between them. So a file gets the name of a segment
- * only once its new header is durable. A scan then recognises old batches by their mark.
+ * The old content remains after the new bytes, and after a power cut perhaps between them. So a file gets the name of a segment only once
+ * its new header is durable. The header has a new random batch mark, by which a scan tells new batches from old batches.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -124,7 +124,7 @@ export class SpareFiles {
     }
   }
 
-  /** Writes the header; false if the file has a second name, such as in a backup. */
+  /** Writes the header. Returns false if the file has another hard link, such as in a backup. */
   async #prepare(path: string, header: Uint8Array): Promise<boolean> {
     const file = await this.#options.disk.open(path, 'readwrite');
     try {

@@ -1,7 +1,7 @@
 /**
  * `cluster.json`: the facts about its cluster that a node must know after a restart.
  *
- * - The last cluster record chosen by consensus. While the membership follows the nodes file, only its other fields (`head`).
+ * - The last cluster record chosen by consensus. While the nodes file determines the members, only its other fields are kept (`head`).
  * - The node's Paxos vote on the next record. A forgotten vote could lead to two records of one version.
  * - The partitions for which the node can vouch, if its store has lost nothing. A change of owners assigns it new partitions,
  *   whose records are on other nodes. It vouches for them only once it has fetched these records, even after a restart.
@@ -16,6 +16,9 @@
  * The format is the cluster's compatibility level (`core/ring/cluster-level.ts`): a release that doesn't support it refuses the
  * whole data directory, and changes nothing. `crc` is the CRC-32 of the state as it is written. compat(0.1.0): that release kept
  * only the partitions, in `vouched-partitions.json`, from which they are read.
+ *
+ * The cluster record is the versioned membership and settings on which the members agree. A node "vouches" for a partition if it has lost
+ * no acknowledged write there, so that its "not found" is authoritative.
  */
 
 import type { Ballot, Vote } from '../../core/ring/ballot.ts';
@@ -118,7 +121,7 @@ export function clusterIdIn(state: ClusterState | undefined): string | undefined
   return (state?.record ?? state?.head)?.id;
 }
 
-/** The fields that store a record. */
+/** The fields of `ClusterState` in which a cluster record is saved. */
 export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'head'> {
   if (!record.followsFile) return { record };
   const { version, id, level, settings } = record;
@@ -133,7 +136,7 @@ export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'h
   };
 }
 
-/** The format includes the compatibility level that this node has voted for, so that only releases that support it start. */
+/** The file format is the highest compatibility level that the node uses or has voted for, so that a release without it can't start. */
 function formatOf({ record, head, vote }: ClusterState): number {
   const levels = [record, head, vote?.accepted?.record].map((part) => part?.level ?? firstLevel);
   return Math.max(...levels);

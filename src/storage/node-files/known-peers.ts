@@ -17,9 +17,9 @@
  * proves a rollback. A crash here loses only the last seconds, so this node may then accept an old copy of the peer's disk that
  * lacks no more than those seconds.
  *
- * A node that was removed from the nodes file misses all later writes, including deletes. So its log is recorded as longer than any
- * real log. If it is added again, it joins as a new actor that vouches for nothing, like a node with an old disk. A corrupt file is
- * reported and reset: this node then merely detects fewer old disks.
+ * A node that was removed from the nodes file misses all later writes, including deletes. So it is "marked": its log is recorded as longer
+ * than any real log. If it is added again, it is treated like a node with a rolled-back disk, and must resync under a new actor id. If this
+ * file is corrupt, that is reported and the file is reset: this node then merely detects fewer old disks.
  *
  *   {"format":2,"crc":"<8 hex digits>","peers":[["n2",7,523897276,"k3f9xa",0,81233],…]}
  *
@@ -64,7 +64,7 @@ export class KnownPeers {
   #saving: Promise<void> = Promise.resolve();
   /** A save that has not begun. It will include all incarnations remembered until then. */
   #nextSave: Promise<void> | undefined;
-  /** Start of the last save that was made for a longer log. */
+  /** When the last save began that was triggered by the growth of a peer's log. */
   #logsSavedMs = Number.NEGATIVE_INFINITY;
   #isUnsaved = false;
 
@@ -108,7 +108,7 @@ export class KnownPeers {
     return unmarked.length > 0;
   }
 
-  /** Former members without a mark. */
+  /** Former members that are not marked yet. */
   #unmarked(members: readonly NodeId[]): [NodeId, LoggedLife][] {
     return [...this.#newest].filter(([id, { log }]) => !members.includes(id) && log.entries < logEntriesMax);
   }

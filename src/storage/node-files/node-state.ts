@@ -2,10 +2,10 @@
  * `node-state.json`: the identity and clock that a node must know before it talks to others, in one small
  * file.
  *
- * It binds the data directory to one node of one cluster, and holds the values that must never go backwards: the incarnation and
- * the bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the folder), so a crash
- * leaves the old or the new content. A corrupt file is an error for the operator, and never a fresh start: a node without its
- * identity could issue the same dot twice.
+ * It binds the data directory to one node of one cluster, and holds the values that must never go backwards: the incarnation and the upper
+ * bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the folder), so a crash leaves the
+ * old or the new content. A corrupt file is reported as an error, and never treated as a first start: a node without its identity could
+ * issue the same version id twice.
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{…}}      see sealed-file.ts
  */
@@ -22,7 +22,7 @@ export interface NodeState {
   readonly nodeId: NodeId;
   readonly clusterName: string;
   readonly partitions: number;
-  /** Random name of this data directory, chosen at its creation; part of every actor. */
+  /** Random name of this data directory, chosen at its creation. It is part of the actor id in the versions that this node writes. */
   readonly generation: string;
   /** First incarnation of the generation, if peers knew an earlier one; 0 for the first generation. */
   readonly generationSince: number;

@@ -2,9 +2,9 @@
  * `reserve`: a file of zeros that reserves disk space for a node's small, vital files, such as `node-state.json`. So the node can
  * start and serve reads even on a completely full disk.
  *
- * On a full disk, such a file uses the space of the reserve. Replacing a file frees its former blocks, so the reserve usually fits
- * again afterwards. But the log may take that space first, as after a crash at that moment. The next file then borrows from the log's
- * own reserve.
+ * If writing such a file finds the disk full, the reserve is deleted to make room. Replacing a file frees its former blocks, so the reserve
+ * can usually be re-created afterwards. But the log may take that space first, for example after a crash at that moment. The next write
+ * then borrows from the log's own reserve.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';

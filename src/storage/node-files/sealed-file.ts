@@ -19,7 +19,7 @@ export interface SealedFile {
   readonly bytesMax: number;
 }
 
-/** The content has changed since it was written. The message describes the fault, after the name of the file. */
+/** The file is corrupt or has an unsupported format. The message is worded to follow the name of the file. */
 export class DamagedContent extends Error {
   /** The format of the file, if another release wrote it. */
   readonly format: number | undefined;

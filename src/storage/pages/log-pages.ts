@@ -1,4 +1,4 @@
-/** The page store on top of the log: reads, adds and forgets the pages of large values through the index. */
+/** Implements `PageStore` on top of the log and its index: reads, adds and deletes the B+tree pages of large values. */
 
 import { readUint16, readUint48 } from '../../core/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
@@ -142,7 +142,7 @@ export class LogPages implements PageStore {
     return { tokens, next: undefined };
   }
 
-  /** Forgets a page, unless it has a later name; returns the number of forgotten pages. */
+  /** Deletes a page, unless a version later than `until` wrote it. Returns the number of deleted pages. */
   #forgetToken(space: KeySpace, token: Token, until: Dot): number {
     const { index } = this.#options;
     const table = space.table(token);

@@ -1,8 +1,8 @@
 /**
- * The store's interface for the pages of large values (core/pages/page-tree.ts). Each tree has a key space of its own.
+ * The store's interface for the B+tree pages of large values (core/pages/page-tree.ts). Each tree has a key space of its own.
  *
- * A page never changes, so a store only adds and forgets pages. It keeps them through restarts, compactions and backups like
- * records. But they count in no sum, and leave no tombstone.
+ * Pages are immutable, so a store only adds and deletes them. Like records, they survive restarts and compactions, and are part of backups.
+ * Unlike records, they are excluded from Merkle hashes, and are deleted without tombstones.
  */
 
 import type { MaybePromise } from '../../core/maybe-promise.ts';
@@ -31,13 +31,13 @@ export interface PageStore {
   /** The verified record of a page; undefined if it is missing or unreadable. Returned synchronously where possible. Never rejects. */
   get(tree: TreeName, name: PageName): MaybePromise<StoredRecord | undefined>;
   /**
-   * Adds the pages of a run without records. Durable when it resolves. Rejects like `Store.merge`, and may have kept the first
-   * pages then.
+   * Stores a batch of entries that contains only pages. Durable when it resolves. Rejects like `Store.merge`; the first pages may be stored
+   * even then.
    */
   put(run: EntryRun): Promise<void>;
   /**
-   * Versions of the own key space that are trees, in a partition from a token on. `next` is the token at which to continue; a page of
-   * results may be empty before the end.
+   * Lists a partition's records that are B+tree roots, starting at token `from`. `next` is the token at which to continue; `records` may be
+   * empty even if more follow.
    */
   roots(partition: number, from: Token | undefined): Promise<RootPage>;
   /** All trees with pages in this store. */
@@ -45,8 +45,8 @@ export interface PageStore {
   /** A string that changes whenever the version under a tree's key changes or is found corrupt. Reads the index only. */
   keyState(tree: TreeName): string;
   /**
-   * Forgets the pages of a tree, except live pages and pages with names later than `until`; returns how many
-   * it forgot. A restart may bring them back, which is harmless.
+   * Deletes a tree's pages, except those in `live` and those written by versions after `until`. Returns the number of deleted pages. A
+   * restart may bring them back, which is harmless.
    */
   forget(tree: TreeName, keep: { readonly live: Iterable<PageName>; readonly until: Dot }): Promise<number>;
 }

@@ -55,7 +55,7 @@ interface Walked {
   readonly seen: number;
 }
 
-/** Walks the slots of one event-loop tick, from the start of a range. */
+/** Walks as many slots from the start of a range as fit into one event-loop tick. */
 function walk(
   table: PartitionIndex,
   range: TokenRange,
@@ -64,7 +64,7 @@ function walk(
   const start = table.seek(range.first);
   if (start < 0) return { found: [], next: undefined, seen: 0 };
   let end = start + storageLimits.filteredSlotsPerTurn;
-  // All keys of a token belong to one part.
+  // Slots with the same token are never split between two calls.
   while (table.findNext(end - 1) >= 0) end++;
   const all: Token[] = [];
   let slot = findSelected(table.words, { from: start, to: end }, wanted.selected);

@@ -249,7 +249,7 @@ export class LogReader {
   }
 
   #placeOf(table: PartitionIndex, slot: number): EntryPlace {
-    // Slots may also have been marked by merges, by scrubs, or before a restart.
+    // A slot may also have been marked as corrupt by a merge, by a scrub, or before a restart.
     if (table.isDamagedAt(slot)) this.#hasDamage = true;
     return this.#index.placeOf(table, slot);
   }

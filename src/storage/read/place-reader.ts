@@ -1,9 +1,9 @@
 /**
  * Reads many records at once, in disk order, with neighbours in one read.
  *
- * Records of neighbouring tokens may be anywhere in the log, so each would cost a call of its own. Sorted by
- * place, the disk moves in one direction. After a bulk load, or an earlier transfer in token order, a whole
- * page is contiguous, and a few large reads fetch it.
+ * Records of neighbouring tokens may be anywhere in the log, so each would cost a system call of its own. Sorting them by position makes
+ * the reads sequential. After a bulk load, or an earlier transfer in token order, all requested records are contiguous, and a few large
+ * reads fetch them.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';

@@ -1,5 +1,5 @@
 /**
- * Scans of the own key space in token order, a page at a time.
+ * Scans the records that this node stores as a replica, in token order, one page of results at a time.
  *
  * The index is in token order, so a page is a walk over it, and only the keys are read from disk. A cursor is the last token with
  * the number of its keys already passed. Keys of one token keep their order while the store is open, and new keys are added after

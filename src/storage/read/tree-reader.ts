@@ -1,5 +1,5 @@
 /**
- * Serves the Merkle tree of anti-entropy: sums, versions and records of token ranges.
+ * Serves the Merkle tree of anti-entropy: the hashes ("sums"), versions and records of token ranges.
  *
  * The index is in token order, and its slots have all the fields that replicas compare. So sums and listings need no reads from the
  * disk. Slots move during writes, so a walk that pauses resumes at a token.
@@ -133,7 +133,7 @@ export class TreeReader {
     return { records: await this.#places.read(this.#index.own, found), rest: tokens.slice(reached) };
   }
 
-  /** The table's own sum, if the range is its whole partition and no version in it is too new. */
+  /** The hash that the table maintains, if the range is a whole partition and has no version later than `upToMs`. */
   #knownSum(range: TokenRange, upToMs: number): VersionSum | undefined {
     const { tables } = this.#index.own;
     const partition = partitionOf(range.first, tables.length);

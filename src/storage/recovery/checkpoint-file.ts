@@ -11,6 +11,8 @@
  * head's position, and some later changes. A replay from the position merges, so it may repeat these. Actors,
  * branches and segments come last, so that every ordinal in a slot is covered. A checkpoint only saves time: if it is
  * inconsistent, the index is rebuilt from the log.
+ *
+ * A "branch" is the first segment of a key, by which prefix scans filter.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';

@@ -2,6 +2,9 @@
  * The records of a checkpoint, big-endian. Pure: bytes and structure only. Their order in the file is in
  * checkpoint-file.ts.
  *
+ * A "branch" is the first segment of a key, by which prefix scans filter. The batch mark is a random number that identifies a segment and
+ * starts each of its batches. A "sequence" is a log sequence number: the count of entries appended before a given point.
+ *
  *   head     0  u32  number              4  u32  partitions
  *            8  u32  position: segment  12  u48  position: offset
  *           18  u48  sequence at the position
@@ -42,7 +45,7 @@ import { slotWords } from '../index/index-slot.ts';
 export interface CheckpointHead {
   /** Number of the checkpoint in this data directory; part of the file name. */
   readonly number: number;
-  /** Tables of the own key space. */
+  /** Number of partitions, each of which has a table of the node's own records. */
   readonly partitions: number;
   /**
    * The tables hold every batch before this position, and replay starts here. `segmentId` is the segment's
@@ -72,7 +75,7 @@ export interface CheckpointSegment {
   readonly batchMark: number;
   readonly sequence: number;
   readonly end: number;
-  /** As inexact as the tables; recovery corrects it by counting their slots. */
+  /** Approximate, since writes continue while the tables are dumped. Recovery recomputes it from the slots. */
   readonly liveBytes: number;
   readonly dropBytes: number;
   readonly collectedBytes: number;

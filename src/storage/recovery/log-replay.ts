@@ -233,7 +233,7 @@ export async function openSegment(
   const size = await file.size();
   const header = await readHeader(file, size, checksum);
   const own = header !== undefined && isOf(header, name) ? header : undefined;
-  // In a checkpoint, a batch mark of zero means unknown.
+  // A checkpoint stores 0 if the segment's batch mark (the random id in its batch headers) is unknown.
   const namedMark = named === undefined || named.batchMark === 0 ? undefined : named.batchMark;
   const segment = new Segment({
     ...name,

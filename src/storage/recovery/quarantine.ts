@@ -26,7 +26,7 @@ export class Quarantine {
   readonly #observer: Observer;
   readonly #ranges: QuarantinedRange[] = [];
   #doubt: false | DoubtCause = false;
-  /** Whether the mark is on the disk. */
+  /** Whether the marker file is on the disk. */
   #isMarked = false;
   /** Writes that are postponed until recovery can no longer refuse to start. */
   #putOff: (() => Promise<void>)[] | undefined;
@@ -58,7 +58,7 @@ export class Quarantine {
     if (this.#isMarked) this.#doubt = await this.#readMarker();
   }
 
-  /** Postpones marks and copies until `write`, since a refused start must leave the disk unchanged. */
+  /** Postpones writing the marker file and the copies until `write`, since a refused start must leave the disk unchanged. */
   putOffWrites(): void {
     this.#putOff = [];
   }
@@ -70,7 +70,7 @@ export class Quarantine {
     for (const write of writes) await write();
   }
 
-  /** Like `stopVouching`, but never rejects: a start succeeds even if the mark can't be written. */
+  /** Like `stopVouching`, but never rejects: a start succeeds even if the marker file can't be written. */
   async noteDoubt(cause: DoubtCause): Promise<void> {
     if (this.#isKnown(cause)) return;
     this.#doubt = cause;
@@ -85,7 +85,7 @@ export class Quarantine {
       this.#doubt = cause;
       this.#isMarked = false;
     }
-    // An earlier mark may have failed.
+    // An earlier attempt to write the marker file may have failed.
     if (!this.#isMarked) await this.#mark(this.#doubt || cause);
   }
 
@@ -178,7 +178,7 @@ export class Quarantine {
       const text = String.fromCharCode(...bytes.subarray(0, read));
       return doubtCauses.find((cause) => cause === text) ?? 'damaged';
     } catch {
-      // Even an unreadable mark counts.
+      // An unreadable marker file still means that data was lost.
       return 'damaged';
     } finally {
       await marker.close();

@@ -1,6 +1,8 @@
 /**
  * Recovers the log after a stop or a crash: it decides which files count, which bytes are valid, and where the next batch goes.
  *
+ * A "sequence" is a log sequence number: the count of entries appended before a given point.
+ *
  * A store can always start on a corrupt log. All acknowledged records before a corrupt batch stay, and corrupt bytes are listed and
  * quarantined. Only a log of a later release makes recovery refuse to start, so the disk stays unchanged until the whole log has
  * been read. Recovery finishes with an fsync, because the data may have been in the page cache only, and a power cut could then
@@ -31,7 +33,7 @@ export interface RecoveryOptions {
   readonly checksum: Checksum;
   readonly partitions: number;
   readonly quarantine: Quarantine;
-  /** The store's options pass the caches on, since the actor ordinal of each slot also identifies the cache of its key. */
+  /** Recovery needs the caches, because each index slot records the cache to which its key belongs. */
   readonly caches?: StoreCaches;
 }
 

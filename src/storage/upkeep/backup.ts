@@ -2,8 +2,9 @@
  * Copies the store to a new folder, mostly by hard links: a finished file never changes, so a second name
  * serves as a copy.
  *
- * The last segment is copied, because both stores may still append to it. Several stores can mark the same moment for their copies. A
- * backup has no `node-state.json`, so a node that starts on it is a new actor, whose dots are new.
+ * The last segment is really copied, because both the original and the backup may still be appended to. With `beforeEnd`, several stores
+ * can end their copies at the same moment. A backup has no `node-state.json`, so a node that starts on it gets a new actor id, and can't
+ * reuse a version id.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -38,7 +39,7 @@ export interface BackupOptions {
 export async function copyStore(options: BackupOptions): Promise<void> {
   const { disk, path, segments, checkpointNumber, checksum, beforeEnd } = options;
   await checkTarget(disk, path);
-  // Encoded first, since the copy may lack records that arrive before a later raise.
+  // The tombstone GC watermarks are captured first. A later watermark might cover records that the copy lacks.
   const floors = options.floors.extremes.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
   const cuts = options.cuts.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);

@@ -1,8 +1,8 @@
 /**
  * Writes the file of a compaction: entries byte for byte, in batches of its own.
  *
- * Each batch carries the sequence of its first entry, so sequences still rise, with gaps. An empty batch at
- * the end gives the sequence of the next segment, and shows that the file is complete.
+ * Each batch carries the log sequence number of its first entry, so these numbers still rise, with gaps. An empty batch at the end gives
+ * the sequence number of the next segment, and shows that the file is complete.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';

@@ -1,6 +1,10 @@
 /**
  * Decides which segments to rewrite next. Pure.
  *
+ * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index. A "drop" is a log entry that
+ * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
+ * a given point.
+ *
  * A run of adjacent segments becomes one file, which keeps the log order. A rewrite is worthwhile if less than half of the run
  * would be kept, so that it frees more than it writes, or if it joins many small segments, such as restarts leave. The best run
  * frees the most bytes and copies few.
@@ -8,8 +12,8 @@
  * Compaction waits until dead bytes fill a few segments (like Bitcask's merge triggers). Where clients
  * overwrite the same keys again and again, live data soon dies and need never be copied.
  *
- * Entries forgotten below the tombstone floor must be kept while an older segment may hold the versions they superseded. Once they
- * take a tenth of the log, segments are rewritten, oldest first, until these entries can be removed.
+ * Forgotten entries must stay in the log while an older segment may hold the versions that they superseded. Once they take a tenth of the
+ * log, segments are rewritten, oldest first, until these entries can be removed.
  */
 
 import { storageLimits } from '../storage-limits.ts';
@@ -19,7 +23,7 @@ export interface CompactionCandidate {
   readonly bytes: number;
   readonly liveBytes: number;
   readonly dropBytes: number;
-  /** Bytes forgotten below the tombstone floor. */
+  /** Bytes of forgotten entries. */
   readonly collectedBytes: number;
   /** No entry of this segment was superseded by an entry before this sequence. */
   readonly cleanSequence: number;
@@ -54,7 +58,7 @@ export interface CompactionLimits {
 /** A run is rewritten if less than this share of it would be kept. The second value is for a full disk. */
 const keptShareMax = 0.5;
 const keptShareOfFullMax = 63 / 64;
-/** Bytes of an output file beyond the kept entries. Without them, an empty output would be rewritten again and again. */
+/** The fixed overhead of an output file. If it were not counted, an empty output would be rewritten again and again. */
 const overheadBytes = 128;
 /**
  * Prefers runs that free this many times more than they keep. The latest segment holds nearly all live versions of frequently

@@ -1,7 +1,11 @@
 /**
  * Rewrites a run of adjacent segments into one file with the entries that are still needed.
  *
- * It copies the entries to which the index points, byte for byte. It also keeps drops while an older segment may hold the entries
+ * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index. A "drop" is a log entry that
+ * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
+ * a given point.
+ *
+ * Compaction copies the entries to which the index points, byte for byte. It also keeps drops while an older segment may hold the entries
  * that they removed, and forgotten entries below the tombstone floor while an older segment may hold the versions that they
  * superseded. Without them a replay would bring those back.
  *
@@ -238,8 +242,8 @@ class Compaction {
   }
 
   /**
-   * Whether a dead entry must be kept because a replay without it could bring back the version it superseded.
-   * That may be true of a record forgotten below the tombstone floor, and of a drop, both in the own key space.
+   * Whether a dead entry must be kept because a replay without it could bring back the version that it superseded. This applies only to
+   * forgotten entries and drops of the node's own records.
    */
   #isCollected(entry: EntryView, bytes: Uint8Array): boolean {
     if (entry.spaceName !== '') return false;

@@ -1,5 +1,5 @@
 /**
- * Completes slots that came from a checkpoint of format 2, which has neither expiries nor branches.
+ * Completes index slots that came from a checkpoint of format 2, which stores neither the expiry nor the first key segment ("branch").
  *
  * It reads each of their keys once, in the background and within a share of the event loop's time. The store serves meanwhile:
  * listings read such keys, and an expiry is read when it is needed. The upgrade begins only once checkpoints may have format 3,

@@ -2,6 +2,9 @@
  * Schedules the store's background work: checkpoints, compaction and backups. They run one at a time, so that a checkpoint never
  * sees half a compaction, and a backup can link every file.
  *
+ * The reserve is a file that holds back disk space for deletes and compaction. A "sequence" is a log sequence number: the count of entries
+ * appended before a given point.
+ *
  * Several compactions may share a checkpoint (checkpoint-schedule.ts). Until that checkpoint a crash may undo any of them. So a
  * compaction plan relies only on facts that hold both for an earlier output and for the files that it replaced.
  *
@@ -314,7 +317,7 @@ export class Maintenance {
   async #deleteReplaced(): Promise<void> {
     if (this.#replaced.length === 0) return;
     await this.#checkpoint().catch((error: unknown) => {
-      // To free space, the files may have been freed without a checkpoint. Then only the next start takes longer.
+      // On a full disk, the replaced files may have been deleted although the checkpoint failed. That only slows the next start.
       if (errorCodeOf(error) !== 'DISK_FULL' || this.#replaced.length > 0) throw error;
     });
   }
@@ -337,7 +340,7 @@ export class Maintenance {
   async #bury(): Promise<void> {
     await this.#options.spares.bury(this.#replaced);
     this.#replaced = [];
-    // Until now the replaced files could come back, with entries that the results lack.
+    // Until now a crash could bring back the replaced files, with entries that the compaction outputs lack.
     for (const [segment, { cleanSequence }] of this.#pending) segment.cleanSequence = cleanSequence;
     this.#pending.clear();
   }

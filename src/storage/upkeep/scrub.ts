@@ -1,10 +1,10 @@
 /**
  * The scrubber: rereads and verifies every entry that the index points to, at a limited rate.
  *
- * Disks rot unnoticed, and an unreadable copy is useless when the other replicas fail. An entry with a wrong checksum, or with
- * another version than its slot, is marked as corrupt. It then no longer counts in the sum of its partition, so anti-entropy finds
- * the difference and repairs it. Its bytes are quarantined first. Simplified: dead entries are not read, because compaction
- * verifies all entries that it copies.
+ * Disks rot unnoticed, and an unreadable copy is useless when the other replicas fail. An entry with a wrong checksum, or with another
+ * version than its index slot, is marked as corrupt. It is then excluded from the Merkle hash of its partition, so anti-entropy finds the
+ * difference and repairs it. Its bytes are quarantined first. Dead entries are not read, because compaction verifies all entries that it
+ * copies.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -68,7 +68,7 @@ export class Scrubber {
         if (progress.isStopped) return progress.report();
         if (table.recountSum()) continue;
         progress.sumMismatches++;
-        const sum = `the sum of partition ${partition}`;
+        const sum = `the Merkle hash of partition ${partition}`;
         const message = `${sum} did not match its versions; it has been corrected`;
         this.#options.observer.log('error', 'scrub.sum-mismatch', message, { partition });
       }

@@ -1,6 +1,8 @@
 /**
  * Applies the acceptor's rules (core/consensus/acceptor.ts) to the store. A promise is stored on the disk (`prepare`), or kept in
  * memory for the fast path. All methods are synchronous, so that nothing comes between a check and the append after it.
+ *
+ * The fast path is a Paxos accept without a prepare phase. An entry is "staged" while it is in a batch that is not durable yet.
  */
 
 import {
@@ -32,7 +34,7 @@ export interface AcceptorRulesOptions {
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
   /** The newest version of a key, durable or on its way to the disk. */
   readonly heldOf: (space: KeySpace, key: TokenKey) => HeldVersion | undefined;
-  /** Stores a promise for a ballot that a refused record has revealed. */
+  /** Stores a promise for the ballot `dot`, when a refusal shows that the key needs another consensus round. */
   readonly note: (key: KeyBytes, dot: Dot) => void;
 }
 

@@ -4,8 +4,8 @@
  * The corrupt slot stays in the index until the new record is durable, and is replaced atomically when the batch settles. If no
  * replica holds a record, the slot is simply removed.
  *
- * The key of the corrupt entry may be unreadable, so no log entry can drop it. A restart forgets it because a checkpoint lacks its
- * slot. So an entry is replaced only if it was read and failed its checksum. An entry that the disk failed to read may be intact,
+ * The key of the corrupt entry may be unreadable, so no log entry can remove it. It stays gone after a restart only because the checkpoint
+ * lacks its slot. So an entry is replaced only if it was read and failed its checksum. An entry that the disk failed to read may be intact,
  * and would come back from the log.
  */
 
@@ -39,7 +39,7 @@ export async function replaceDamaged(
   const slot = slotOf(table, damaged);
   if (slot < 0 || index.recoveries !== damaged.recoveries) return false;
   const floorMs = floors.floorFor(token);
-  // A collectable record reads like an absent key, so it need not come back.
+  // A tombstone or expired value below the GC watermark reads like an absent key, so it need not be restored.
   const kept = records.filter(
     (record) => compareTokens(record.token, token) === 0 && !isCollectable(record.version, floorMs),
   );

@@ -1,8 +1,8 @@
 /**
- * Decides which writes free space in the store. On a full disk, only these may use the reserve.
+ * Decides which writes free space in the store. On a full disk, only these may use the reserved space (log/log-reserve.ts).
  *
- * They are tombstones, removals of hints and promises, versions smaller than their predecessor, and trees that lose an entry or a
- * page. Paxos promises count too, since many deletes need consensus.
+ * They are tombstones, removals of hints and promises, versions smaller than their predecessor, and updates that remove an entry or a page
+ * from a B+tree. Paxos promises count too, since many deletes need consensus.
  */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';

@@ -1,10 +1,10 @@
 /**
- * The ballots that this node has promised in memory, for fast-path updates of keys that it owns and coordinates
- * (replica/consensus/round.ts).
+ * The Paxos ballots that this node has promised in memory, for fast-path updates (accepts without a prepare) of keys that it owns and
+ * coordinates (replica/consensus/round.ts).
  *
- * An in-memory promise works like a stored promise: this node refuses versions of the key below its ballot. It is released when a
- * version or stored promise with at least that ballot is on the disk. A crash loses all in-memory promises. In their place, the
- * latest time that this node may have promised then applies to the consensus versions of all keys.
+ * An in-memory promise works like a stored promise: this node refuses versions of the key below its ballot. It is released when a version
+ * or stored promise with at least that ballot is on the disk. A crash loses all in-memory promises. After the restart, the node therefore
+ * checks the consensus versions of all keys against the latest time that it may have promised (`formerUntilMs`).
  *
  * Two keys with one token share the later promise, which may refuse a little more than needed.
  */
@@ -30,7 +30,7 @@ export class OwnPromises {
     if (known === undefined || compareDots(dot, known) > 0) this.#dots.set(numberOf(token), dot);
   }
 
-  /** Releases a promise, unless its ballot is later than the dot. */
+  /** Releases a promise, unless its ballot is later than `dot`. */
   end(token: Token, dot: Dot): void {
     const known = this.of(token);
     if (known !== undefined && compareDots(known, dot) <= 0) this.#dots.delete(numberOf(token));

@@ -1,6 +1,8 @@
 /**
- * Merges records of keys that keep siblings. An arriving record is joined with the held record, and the result is stored as an
- * ordinary record with a later dot.
+ * Merges records of keys that keep siblings. The siblings of an arriving record are joined with those of the stored record, and the result
+ * is stored as an ordinary record with a later version id ("dot").
+ *
+ * The tombstone floor of a partition is its GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
  *
  * If a key has stopped keeping siblings, arriving siblings are still joined with held siblings, since their replicas may not have
  * seen each other's writes. Against a plain version, the later dot wins.
@@ -78,8 +80,8 @@ export class SiblingMerger {
     const sinceMs = keys.plainUntilMs(record);
     const floorMs = floors.floorFor(record.token);
     const isSettled = found !== undefined && found.wallMs <= floorMs;
-    // In a partition for which the node doesn't vouch, an old disk may still have siblings that were deleted and forgotten
-    // elsewhere. Other replicas send all siblings from below the floor again.
+    // If this node may have lost writes in the partition, its old disk may still have siblings that were deleted and purged elsewhere. The
+    // other replicas send all valid siblings from below the floor again.
     const isOutdated = isSettled && !floors.isVouched(partitionOf(record.token, floors.partitions));
     const held = isOutdated ? undefined : found;
     const arrived = siblingsOf(record);
@@ -104,7 +106,7 @@ export class SiblingMerger {
     return await appender.merge(space, joined, keepsSiblings && path !== 'return' ? 'handoff' : path);
   }
 
-  /** A joined hint keeps the time of its first write, so that it still holds the tombstone floor below that write. Its counter rises. */
+  /** Merges a hint. A joined hint keeps the time of its first write, so that the floor can't pass that write; only its counter rises. */
   async #mergeHint(space: KeySpace, record: StoredRecord): Promise<MergeResult> {
     const { checksum, appender, keys } = this.#options;
     const held = await this.#heldIn(space, record, 'handoff');
@@ -161,7 +163,7 @@ export class SiblingMerger {
   }
 }
 
-/** Whether a sibling would be the root of a tree. That is not allowed: pages are kept only for a root that has its own record. */
+/** Whether a sibling would be the root of a B+tree. That is not allowed: pages are kept only for a root that has its own record. */
 function hasTree({ siblings }: SiblingState, records: readonly (StoredRecord | undefined)[]): boolean {
   const possible = records.flatMap((record) => (record === undefined ? [] : possibleRecords(record)));
   const trees = possible.filter(({ isTree }) => isTree);

@@ -1,6 +1,9 @@
 /**
  * Staged entries: entries that were appended to a batch and are not durable yet.
  *
+ * A "drop" is a log entry that removes a key from this store only, such as a delivered hint. A "run" is a list of records that are already
+ * encoded as consecutive log entries.
+ *
  * A merge compares with the newest staged entry of its key; otherwise two writes of one key in a batch could both win. Reads skip
  * staged entries, because they could still be lost.
  */
@@ -34,7 +37,7 @@ export interface StagedEntryParts {
   readonly length: number;
   /** The replaced entry: an entry in the log, or an earlier staged entry. */
   readonly replaces: EntryPlace | StagedEntry | undefined;
-  /** Replaces a newer version that is still unreadable. */
+  /** True if this entry replaces a newer version, which is allowed because that version is unreadable. */
   readonly supplants: boolean;
   readonly waiter: MergeWaiter;
   /** Number of this write among the writes of its waiter. */
@@ -80,7 +83,7 @@ export class StagedEntry implements StagedEntryParts {
   }
 }
 
-/** Initial number of buckets: enough for a node in a simulation, which starts thousands. */
+/** Initial number of buckets. It is small because simulations start thousands of nodes. */
 const bucketsMin = 64;
 
 /**

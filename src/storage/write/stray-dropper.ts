@@ -1,9 +1,8 @@
 /**
- * Removes strays: versions below the tombstone floor that only this disk still has.
+ * Removes "strays": versions below the tombstone GC watermark (the floor) that only this disk still has.
  *
- * Each stray is dropped by an entry of its own, like a delivered hint, so that a replay forgets it too. That
- * entry stays in the log while an older segment may hold the stray. Unreadable versions are left for the
- * replicas to repair.
+ * For each stray, a removal entry is appended to the log, as for a delivered hint, so that a replay removes the stray too. That entry stays
+ * in the log while an older segment may hold the stray. Unreadable versions are left for the replicas to repair.
  */
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
