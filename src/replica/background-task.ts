@@ -1,5 +1,5 @@
 /**
- * The common form of every background loop: named, owned, abortable, and awaited by `stop()`.
+ * Runs a named background loop, which its owner can abort and await with `stop()`.
  *
  * Each iteration returns how long to wait until the next, and `nudge` cuts the wait short. An iteration that throws is counted,
  * shown to the operator as `lastError`, and retried after a pause, so no loop dies silently.
@@ -72,7 +72,7 @@ export class BackgroundTask {
     }
   }
 
-  /** `nudge` interrupts the wait by a plain function, not an abort signal, because it runs for every message of a returning peer. */
+  /** Uses a plain callback instead of an abort signal, because `nudge` is called for every message from a peer that has come back. */
   #wait(pauseMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#clock.startTimer(pauseMs, resolve);

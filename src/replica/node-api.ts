@@ -1,6 +1,8 @@
 /**
  * The interface of a node for its frontends (HTTP, Redis) and its operator: client operations with their outcomes as
  * values (`requests/request-outcomes.ts`), inspection of this node's own disk, and status.
+ *
+ * The stability floor is a partition's tombstone GC watermark. The cluster record is the versioned membership and settings.
  */
 
 import type { BranchList } from '../core/key-branch.ts';
@@ -123,7 +125,7 @@ export interface FloorStatus {
     /** Why the floor was blocked at the last attempt, if this node leads the partition, or that its leader is down. Otherwise empty. */
     readonly reason: string;
   }[];
-  /** Versions from below a floor that were refused, or dropped before the node vouched again. */
+  /** Obsolete versions from below a floor that were refused on arrival, or dropped while this node recovered from a data loss. */
   readonly straysRefused: number;
   readonly straysDropped: number;
   /** New writes and hints that were refused because they were not above the closed timestamp. */
@@ -161,8 +163,8 @@ export interface OperatorApi {
   /** Shows every member's versions and hints of a key, and how each arrived. Never rejects. */
   why(key: Uint8Array): Promise<KeyTrace>;
   /**
-   * Syncs now with every live peer that shares partitions, in both directions, even if the sums in heartbeats are equal or anti-entropy is
-   * switched off. `partitions` limits the repair to some partitions. Resolves when all peers are done; never rejects.
+   * Syncs now with every live peer that shares partitions, in both directions, even if the Merkle hashes in heartbeats are equal or
+   * anti-entropy is switched off. `partitions` limits the repair to some partitions. Resolves when all peers are done; never rejects.
    */
   repair(options: {
     readonly partitions?: readonly number[] | undefined;
@@ -205,7 +207,7 @@ export interface RemovedMember {
 }
 
 /**
- * Shows and changes members and owners. A change resolves once this node serves the new record. A change that is
+ * Shows and changes the members and the partition owners. A change resolves once this node uses the new cluster record. A change that is
  * not allowed rejects with a `StoreError` that gives the reason.
  */
 export interface MembersApi {
@@ -227,8 +229,8 @@ export interface MembersApi {
   /** The shared settings in force. `record.settings` has only the settings that `set` has changed. */
   readonly settings: Required<SharedSettings>;
   /**
-   * Changes shared settings on all nodes; settings that are left out stay. A changed setting overrides the nodes files.
-   * If `from` is given, this has an effect only while its settings are still the present ones.
+   * Changes cluster-wide settings; omitted settings keep their values. A changed setting overrides the nodes files. With `from`, this is a
+   * compare-and-set: it has an effect only if the current settings are still those of `from`.
    */
   set(settings: SharedSettings, from?: Pick<ClusterRecord, 'settings'>): Promise<ClusterRecord>;
   /** Raises the compatibility level to the highest that all members support; see `core/ring/cluster-level.ts`. */
@@ -244,11 +246,11 @@ export interface NodeApi {
   readonly members: MembersApi;
   readonly id: NodeId;
   readonly incarnation: number;
-  /** The cluster time in wall milliseconds. Values expire by this time. */
+  /** The cluster time in wall milliseconds. Expiries are checked against it. */
   wallNow(): number;
-  /** The time by which atomic updates set and judge expiries. */
+  /** The bounds of the current time, which atomic updates use to set and check expiries. */
   timeBounds(): TimeBounds;
-  /** The current time on the scale of timestamps, which is ahead of `wallNow` after all clocks were ahead and were set back. */
+  /** The current time of the hybrid logical clock. It is later than `wallNow` if all clocks ran ahead and were then set back. */
   timestampNow(): number;
   /** Takes client requests in batches: all requests of one tick in one call. */
   readonly requests: ClientRequests;
@@ -280,9 +282,9 @@ export interface NodeApi {
 
   /** Gives access to the pages of a large collection that was read; undefined for any other value. */
   pagesOf(outcome: ReadOutcome): TreePages | undefined;
-  /** Collections of more bytes are written as trees. Infinity while some member can't read trees. */
+  /** Collections larger than this are stored as B+trees of pages. Infinity while some member can't read that format. */
   readonly treesFromBytes: number;
-  /** True once every member reads hashes whose fields expire. */
+  /** True once every member can read hashes with per-field expiries. */
   readonly storesFieldExpiries: boolean;
   /** True if this node acknowledges a write only after its fsync. */
   readonly acknowledgesSynced: boolean;
@@ -300,7 +302,7 @@ export interface NodeApi {
 
   /** True for an active-active key, which every region writes independently. `change` refuses such a key. */
   isFree(key: Uint8Array): boolean;
-  /** True if this node is a replica of a key that takes no plain writes. An atomic update is then no slower than a write. */
+  /** True if this node is a replica of the key and all writes of the key need consensus. An atomic update is then as fast as a write. */
   isUnderConsensus(key: Uint8Array): boolean;
   /**
    * Resolves once W replicas in another region hold the current version of a key, or a later one. Resolves to a refusal if that can't be
@@ -315,7 +317,7 @@ export interface NodeApi {
    * more, or none even though a next page exists.
    */
   scan(request: ScanRequest): Promise<ScanOutcome>;
-  /** The first segments of the cluster's keys, with estimated counts. Reads no record but those of key groups. */
+  /** The first segments (prefixes) of the cluster's keys, with estimated counts. Only the records of key groups are read from disk. */
   branches(): Promise<BranchList>;
 
   readonly local: LocalInspection;
@@ -337,7 +339,8 @@ export interface NodeApi {
   /** Calls `listener` with the number of stalls of this process so far: now, and after each further one. */
   followStalls(listener: (stalls: number) => void): void;
   /**
-   * True if the client has disconnected, and its request may have been sent before a recent stall was over. Such a request must not run.
+   * True if the client has disconnected, and may have sent its request before the end of a recent stall of this process. Such a request
+   * must not run.
    */
   isLeftBehind(client: WaitingClient): boolean;
   /** The latencies of client requests since the start. */

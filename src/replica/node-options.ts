@@ -33,7 +33,7 @@ export interface NodeOptions {
   /** Receives the lengths of peers' logs, which reveal a rolled-back disk at their next start. */
   readonly onPeerLog: OnPeerLog;
   readonly members: Pick<MembershipOptions, 'file' | 'founded' | 'diskOf' | 'adoptedId' | 'onGone'> & {
-    /** Called before this node serves another record. */
+    /** Called before this node switches to a new cluster record (membership and settings). */
     readonly onRecord: (record: ClusterRecord) => void;
   };
 }

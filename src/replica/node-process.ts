@@ -2,11 +2,15 @@
  * The life cycle of a node's process: the order in which its components are opened and closed, and the in-process restart after its disk
  * turns out to be an old copy.
  *
- * The server (`server/compose-node.ts`) and the simulator (`sim/sim-node.ts`) both start their nodes with it, so simulated crashes hit
- * the same sequence as in production.
+ * The server (`server/compose-node.ts`) and the simulator (`sim/sim-node.ts`) both start their nodes with this module, so simulated crashes
+ * hit the same sequence as in production.
  *
- * A process may run several lives (incarnations). When a peer shows that the disk was lost or rolled back, the store stays open, while the
- * node and its connections are re-created, so no message of the former life can be mistaken for one of the next.
+ * One process may run several incarnations of its node, called "lives" in the code. When a peer reveals that the disk was lost or rolled
+ * back, the store stays open, but the node and its connections are re-created. So no message of the old incarnation can be mistaken for a
+ * message of the new incarnation.
+ *
+ * The cluster record is the versioned membership and settings on which the members agree. A node "vouches" for a partition if it has lost
+ * no acknowledged write there, so that its "not found" is authoritative.
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -39,7 +43,7 @@ import { ClusterIdentity } from './peers/cluster-identity.ts';
 import { LifeAdmission } from './peers/life-admission.ts';
 import { loadOwnState, NodeIdentity } from './peers/node-identity.ts';
 
-/** The connections to peers and clients, which are re-created for each life. */
+/** The connections to peers and clients, which are re-created for each incarnation. */
 export interface LifePorts {
   readonly transport: Transport;
   /** Starts to accept clients once the node serves, and adds the matching shutdown to `opened`. */
@@ -51,7 +55,7 @@ export interface Machine extends Pick<
   NodeOptions,
   'clock' | 'random' | 'observer' | 'checksum' | 'program' | 'speaks' | 'tracing'
 > {
-  /** Names the founding members. Later members are in the cluster record. */
+  /** Lists the initial members. Members that joined later are only in the cluster record. */
   readonly config: NodeConfig;
   /** The address of a member in the configuration; it wins over the address in the cluster record. */
   readonly placeOf: (id: NodeId) => Pick<ClusterMember, 'address' | 'clients'> | undefined;
@@ -60,18 +64,18 @@ export interface Machine extends Pick<
   readonly disk: Disk;
   /** Locks the data directory for this process, or refuses the start. Adds the unlock to `opened`. */
   readonly claimDisk: (opened: ClosingOrder) => Promise<void>;
-  /** Converts the data of an earlier version; may begin another generation of its log. */
+  /** Converts the data files of an earlier release. This may start a new disk generation. */
   readonly convertData?: () => Promise<void>;
   readonly openStore: () => Promise<Store>;
   readonly portsFor: (life: {
     readonly self: Introduction;
     readonly admission: Admission;
-    /** The cluster record at the start of this life. */
+    /** The cluster record at the start of this incarnation. */
     readonly record: ClusterRecord;
     /** The other members. */
     readonly peers: readonly PeerPlace[];
   }) => LifePorts;
-  /** The process must exit: another process has its id, or its next life can't start. */
+  /** The process must exit: another process has its node id, or the next incarnation can't start. */
   readonly onFatal: (reason: string) => void;
   /** The node has left the cluster, or was removed, so the process must exit. `onFatal` by default. */
   readonly onGone?: (reason: string) => void;
@@ -92,12 +96,12 @@ export class NodeProcess {
   readonly #knownPeers: KnownPeers;
   readonly #clusterFile: ClusterFile;
   readonly #clusterIdentity: ClusterIdentity;
-  /** Parts that stay open through all lives of the process. */
+  /** Components that stay open until the process stops. */
   readonly #processParts: ClosingOrder;
-  /** Parts of the present life. */
+  /** Components of the current incarnation. */
   readonly #lifeParts = new ClosingOrder();
   #node: DynamoNode | undefined;
-  /** The switch to the next life, if one is in progress. It never rejects. */
+  /** The switch to the next incarnation, if it is in progress. Never rejects. */
   #changing: Promise<void> = Promise.resolve();
   #isStopping = false;
 
@@ -135,7 +139,7 @@ export class NodeProcess {
         const message =
           'cluster.json is corrupt: all partitions are synced again, and a membership vote may have been lost';
         observer.log('warn', 'cluster-file.rejected', message);
-        // Other members then know that this disk may have voted before.
+        // A new disk generation tells the other members that this node may have forgotten a vote.
         await beginGeneration(disk, random);
         previous = await loadOwnState(disk, config);
       }
@@ -151,7 +155,8 @@ export class NodeProcess {
         foundingLevel !== firstLevel &&
         upgrade !== 'manual'
       ) {
-        // Until the members choose a cluster record, this head shows that no earlier release has served on this disk.
+        // Until the members choose a cluster record, this `head` (version and compatibility level) shows that no earlier release has used
+        // this disk.
         const head = { version: foundingVersion, level: foundingLevel ?? firstLevel };
         await clusterFile.update((state) => ({ ...state, head }));
       }
@@ -171,7 +176,7 @@ export class NodeProcess {
     }
   }
 
-  /** The node that serves; undefined while its next life begins. */
+  /** The running node; undefined during the switch to the next incarnation. */
   get node(): DynamoNode | undefined {
     return this.#node;
   }
@@ -191,7 +196,7 @@ export class NodeProcess {
     const { config, clock, onFatal, portsFor, placeOf } = this.#machine;
     const [file, knownPeers, cluster] = [this.#clusterFile, this.#knownPeers, this.#clusterIdentity];
     const { self } = identity;
-    // A peer may refuse this life before it serves. The next life still waits until this one has begun.
+    // A peer may reject this incarnation during start-up. The switch to the next incarnation then waits until the start-up is complete.
     const begun = createDeferred<void>();
     const admission = new LifeAdmission({
       self,
@@ -363,7 +368,8 @@ export class ClosingOrder {
 }
 
 /**
- * Starts the life after `known`, a life that a peer has seen and this disk has no record of. The node of the former life must have stopped.
+ * Starts an incarnation later than `known`, an incarnation that a peer has seen but this disk has no record of. The node of the previous
+ * incarnation must have stopped.
  *
  * The order matters. The store first records durably that this node vouches for nothing, and only then does the node get the incarnation
  * that its peers admit. In the other order, a crash in between would leave a disk that lacks acknowledged writes under an incarnation that

@@ -5,11 +5,11 @@ const mebibyte = 1024 * kibibyte;
 
 export const replicaLimits = {
   /**
-   * Slots for the times of a node's last writes of keys with siblings, a power of two: 2 MiB. With twice as many,
-   * contexts grow half as fast between two rises of the stability floor.
+   * The size of the table in which a node remembers when it last wrote each key with siblings: a power of two, 2 MiB. Doubling it halves
+   * the growth of causal contexts between two advances of the stability floor (the tombstone GC watermark).
    */
   siblingWriteSlots: 1 << 18,
-  /** How long a node retries a change of the cluster record: several Paxos rounds. */
+  /** How long a node retries a change of the cluster record (membership and settings): several Paxos rounds. */
   recordRoundsMsMax: 10_000,
   /** How long a node waits for members to receive a chosen record, before it switches to that record itself. */
   recordToldMs: 200,
@@ -22,13 +22,21 @@ export const replicaLimits = {
    * 100 nodes takes 8.5 s.
    */
   probesPerHeartbeat: 6,
-  /** Changes of the named node within this time share one announcement, which costs two round trips with each peer. */
+  /**
+   * The named node is the node that the cluster advertises to clients that want a single address. Changes of it within this time share one
+   * announcement, which costs two round trips with each peer.
+   */
   namingAnnounceMs: 10,
-  /** How long a stopping named node waits for peers to name another. It takes milliseconds unless a peer is frozen. */
+  /** How long the named node, when it stops, waits for peers to pick a successor. That takes milliseconds unless a peer is frozen. */
   handOverMsMax: 3_000,
-  /** An unfit node disconnects Sentinel clients for this multiple of `timing.peerDownAfterMs`. By then no peer names it. */
+  /**
+   * A node that can no longer be the named node disconnects Sentinel clients for this multiple of `timing.peerDownAfterMs`. By then no peer
+   * advertises it.
+   */
   shedClientsFactor: 3,
-  /** A peer that a round waits for is probed after this silence, and gets the same time to reply. Under load that is rare. */
+  /**
+   * If a consensus round waits this long for a silent peer, the peer is probed, and gets the same time to reply. That is rare under load.
+   */
   quietPeerMs: 50,
   /**
    * The maximum records of one atomic read, which all stay in memory, and how many are read at a time, so that other requests can run in
@@ -68,7 +76,7 @@ export const replicaLimits = {
   longWriteWaitMsMax: 30_000,
   /** How often queued requests are checked for disconnected clients. A wait may exceed its limit by this much. */
   admissionSweepMs: 50,
-  /** The delay between two scans for keys that are outside of their groups, and the delay when there is nothing to do. */
+  /** The delay between two scans for keys that have yet to be moved into their key groups, and the delay when there are no such keys. */
   intakePauseMs: 500,
   intakeRestMs: 5_000,
   /** The groups that a scan reads at once: about one RPC of small groups. */
@@ -77,7 +85,7 @@ export const replicaLimits = {
   entriesCopiedAtOnce: 10_000,
   /** The keys of a group that a scan lists at a time, so that only their pages are in memory. */
   keysListedAtOnce: 1_000,
-  /** Each update of a group also removes expired keys, up to this many more than it adds. */
+  /** Each update of a key group also removes expired keys: at most the number of keys that it adds, plus this many. */
   expiredPerChange: 100,
   /** The maximum updates in one consensus round: about as many as queue up for a hot counter during a round. */
   changesPerRound: 256,
@@ -113,7 +121,10 @@ export const replicaLimits = {
   transactionGraceMs: 200,
   /** How often those requests check whether the transaction is decided. */
   transactionPollMs: 10,
-  /** The ledgers per node: enough that one of them has the same replicas as the keys of a transaction. */
+  /**
+   * The number of ledgers (keys that store transaction outcomes) per node: enough that some ledger has the same replicas as the keys of a
+   * transaction.
+   */
   ledgersPerNode: 64,
   /** How long the records of finished transactions stay in an idle ledger. */
   ledgerRestMs: 1_000,
@@ -121,9 +132,9 @@ export const replicaLimits = {
   abortsRemembered: 1_024,
   /** The maximum records that one transaction may read or write. A key group is one record. */
   recordsPerTransaction: 1_000,
-  /** The promises that a node checks at a time to find abandoned ones. */
+  /** The Paxos promises that a node checks at a time, to find those whose proposer has given up. */
   promisesPerSweep: 256,
-  /** Partitions in one request for sums up to a floor. Each sum walks over all versions of its partition. */
+  /** Partitions in one request for Merkle hashes up to a proposed floor. Each hash needs a walk over all versions of its partition. */
   floorPartitionsPerRequest: 128,
   /** How many of its own versions a comparing node lists, or looks up, per event-loop tick. Either takes about a millisecond. */
   treeVersionsPerTurn: 2_048,
@@ -147,7 +158,7 @@ export const replicaLimits = {
   lateRepliesMax: 4_096,
   /** If its records are longer than this, a request is not kept for a late reply. */
   lateReplyRecordBytesMax: 16 * kibibyte,
-  /** No reply counts as slow before this: a garbage collection or a busy moment takes as long. */
+  /** A faster reply never counts as slow: a garbage collection or a short burst of load can take this long. */
   suspectAfterMsMin: 20,
   /** How often a suspect peer is asked in addition to others, to see whether it is quick again. */
   probeMs: 250,
@@ -165,10 +176,10 @@ export const replicaLimits = {
   treeVersionsListed: 512,
   /** Bytes of records in one reply, which always has at least the records of one token. */
   treeRecordsBytesPerReply: 256 * kibibyte,
-  /** Partitions whose sums are compared in one exchange: 10 KiB of request, 20 KiB of reply. */
+  /** Partitions whose Merkle hashes are compared in one exchange: 10 KiB of request, 20 KiB of reply. */
   treePartitionsPerRequest: 1_024,
   /**
-   * Partitions that one walk compares together: exchanges are fewer and longer, and a failure repeats little.
+   * Partitions whose Merkle trees are walked together: enough to batch the exchanges, and few enough that a failure repeats little work.
    */
   treePartitionsPerWalk: 16,
   /** The fetched records that are checked and appended per event-loop tick: about half a millisecond. */
@@ -181,14 +192,14 @@ export const replicaLimits = {
   /** If an event-loop tick takes this long, the node is busy with clients too. */
   healingBusyTurnMs: 2,
   /**
-   * The pause between two comparisons of sums or lists if nothing is urgent: several times as long as one
-   * comparison takes at both ends.
+   * The pause between two comparisons of Merkle hashes or version lists if nothing is urgent: several times as long as one comparison takes
+   * at both ends.
    */
   healingComparisonRestMs: 5,
-  /** The share of time that a busy node spends on anti-entropy, and the share while it does not vouch for all its partitions. */
+  /** The share of time that a busy node spends on anti-entropy, and the share while some of its partitions may lack acknowledged writes. */
   healingShare: 0.2,
   healingShareUrgent: 0.4,
-  /** The corrupt versions of one partition in one inquiry. */
+  /** The corrupt versions of one partition about which the other replicas are asked at a time. */
   damagedPerInquiry: 64,
   /** After anti-entropy sessions that fail or fetch nothing, the interval grows up to this multiple of the normal interval. */
   healingBackoffMax: 8,

@@ -57,7 +57,7 @@ interface RequestHandlerOptions {
   readonly calls: RemoteCalls;
   /** Answers the requests of anti-entropy. */
   readonly healing: Pick<HealingRequests, 'onPing' | 'answer'>;
-  /** Answers the leaders of stability floors. */
+  /** Answers the nodes that advance the tombstone GC watermarks (stability floors). */
   readonly floor: Pick<StabilityFloor, 'answer'>;
   /** Grants leases on contended keys. */
   readonly leases: Pick<LeaseKeeper, 'take' | 'end'>;
@@ -73,7 +73,7 @@ interface RequestHandlerOptions {
   readonly clock: Clock;
   /** This node's own condition, for heartbeats. */
   readonly condition?: () => NodeCondition;
-  /** Takes the nodes that a peer's probe names. */
+  /** Receives the nodes that a peer names in its probe, so that this node probes them too. */
   readonly onRumours?: (from: NodeId, rumours: readonly NodeId[]) => void;
   readonly requestAge: RequestAge;
   readonly otherEpochs: OtherEpochs;
@@ -131,7 +131,7 @@ export class RequestHandler {
     }
   }
 
-  /** The calls that this reply answers. */
+  /** The component that sent the request to which this reply belongs. */
   #callsOf({ header, reply }: Extract<Message, { readonly type: 'reply' }>): Pick<RemoteCalls, 'onReply'> {
     if (header.epoch !== everyEpoch) return this.#options.calls;
     return reply.kind === 'fingerprints' ? this.#options.keyWatch : this.#options.messages;

@@ -1,13 +1,15 @@
 /**
  * Decides when this node may serve clients.
  *
- * - **After a start**, clients wait until the node has reached its peers, instead of getting `unknown`. The admission gate opens once a
- *   majority of all members has replied with its time, enough members are up for the configured quorums, and the node serves the same epoch
- *   as those peers. It opens after `firstContactMsMax` at the latest, and a client that can't wait that long is refused and tries another
- *   node. A node that has reached no peer by then serves the requests that it can fulfil alone. It refuses requests that need more nodes
- *   than are up: they would only leave a copy here, with a timestamp from a clock that no peer has confirmed. A member that owns nothing
- *   serves only once an owner has replied, since its timestamps might be below those that the owners store.
- * - **During a switch to a new placement**, clients wait too. Peers that already serve the next epoch are answered once this node does.
+ * - **After a start**, clients wait until the node has reached its peers, instead of getting the outcome `unknown`. The admission gate
+ *   opens once a majority of all members has replied with its time, enough members are up for the configured quorums, and the node is in
+ *   the same placement epoch as those peers. It opens after `firstContactMsMax` at the latest, and a client that can't wait that long is
+ *   refused and tries another node. A node that has reached no peer by then serves the requests that it can fulfil alone. It refuses
+ *   requests whose quorum exceeds the number of live nodes: such a write would be stored only here, with a timestamp from a clock that no
+ *   peer has confirmed. A member that owns no partition serves only once an owner has replied, since its timestamps might be below those
+ *   that the owners store.
+ * - **During a switch to a new placement**, clients wait too. Requests from peers in the next epoch are queued until this node enters that
+ *   epoch.
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -24,14 +26,14 @@ interface ServingOptions {
   readonly membersUp: () => number;
   /** False until this node has the cluster's latest timestamp: from its own disk if it is an owner, or else from an owner. */
   readonly hasHeardOwner: () => boolean;
-  /** True if a later cluster record is expected: a peer serves it, or the cluster is still being founded. */
+  /** True if a newer cluster configuration is expected: a peer already uses it, or the cluster is still bootstrapping. */
   readonly awaitsRecord: () => boolean;
 }
 
 export class Serving {
   readonly #options: ServingOptions;
   readonly #heard = new Set<NodeId>();
-  /** Requests of an epoch that this node does not serve yet. */
+  /** Queued requests from peers that are already in a later epoch. */
   readonly #early: { readonly from: PeerIdentity; readonly frame: Uint8Array }[] = [];
   #gate: Pick<AdmissionGate, 'open' | 'close'> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
@@ -78,8 +80,8 @@ export class Serving {
   }
 
   /**
-   * Keeps a peer's request until this node serves its epoch. The oldest requests are dropped: their senders
-   * have given up.
+   * Queues a peer's request until this node enters the request's epoch. If the queue is full, the oldest request is dropped: its sender has
+   * given up.
    */
   keepEarly(from: PeerIdentity, frame: Uint8Array): void {
     this.#early.push({ from, frame });

@@ -1,7 +1,7 @@
 /**
- * A tenure: the components of a node that depend on who owns which partition, namely its replica, vouching, repair, floors and RPCs to
- * peers. They belong to one version of the cluster record. When the members choose another version, these components are re-created, as
- * after a restart, while clients stay connected.
+ * A tenure is the set of a node's components that depend on partition ownership: the replica, the tracking of complete partitions
+ * (`Vouching`), repair, tombstone GC and RPCs to peers. They belong to one version of the cluster record, the agreed membership and
+ * settings. When the members choose another version, these components are re-created, as after a restart, while clients stay connected.
  *
  * This order keeps every acknowledged write during the switch:
  * 1. `stopServing`: replies stop counting, from peers and from this node itself. Requests in flight restart in the next tenure.
@@ -59,7 +59,7 @@ export interface LastingParts extends Omit<
   'config' | 'placement' | 'replica' | 'calls' | 'pages'
 > {
   readonly incarnation: number;
-  /** When this life of the node began, in monotonic time. */
+  /** When this incarnation of the node began, in monotonic time. */
   readonly lifeBeganAtMs: number;
   readonly store: Store;
   readonly clusterFile: ClusterFile;
@@ -96,7 +96,7 @@ export interface Terms {
   readonly hasRegions: boolean;
 }
 
-/** The terms of a cluster record. A removed node is among the members of its own terms. */
+/** Derives the `Terms` from a cluster record. If this node was removed, it is still included in `config.members`. */
 export function termsOf(config: NodeConfig, record: ClusterRecord): Terms {
   const placement = placementOfRecord(record, config.quorum.n);
   const { removed = [] } = record;

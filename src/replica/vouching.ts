@@ -1,15 +1,16 @@
 /**
- * Vouching decides whether this node's "not found" counts toward a quorum.
+ * Tracks the partitions for which this node "vouches": those in which its "not found" counts toward a read quorum.
  *
- * A node vouches for a partition as long as it holds every write that it may have acknowledged there. There are two reasons for doubt, and
- * both outlive a restart:
+ * A node vouches for a partition as long as it holds every write that it may have acknowledged there. Otherwise the partition is "in
+ * doubt". There are two causes, and both persist across restarts:
  * - Its disk was empty, lost, corrupt or rolled back. The store remembers that (`StoreStatus.doubt`).
  * - A rebalance has just given it the partition (`gained`). `cluster.json` lists the partitions that it vouches for.
  *
- * The node vouches again once it has synced with enough other replicas. An acknowledged write is on W replicas. This node may have been one
- * of them, so the write is on at least W - 1 others. It is therefore found on any N - W + 1 other replicas that vouch for the partition,
- * and on all other replicas together. If W replicas, and at least two, have fresh disks, any acknowledged write must already have lost W
- * copies. The decision waits while a connected replica has not been compared.
+ * The node vouches again once anti-entropy has compared it with enough other replicas. An acknowledged write is on W replicas. This node
+ * may have been one of them, so the write is on at least W - 1 others. It is therefore on at least one of any N - W + 1 other replicas that
+ * vouch for the partition. Comparing with all other replicas is enough too. If W replicas, and at least two, started on empty disks, the
+ * cluster counts as new: any acknowledged write would already have lost W copies. The decision waits while a connected replica has not been
+ * compared.
  *
  * If a partition moves to this node while requests are served, this node has acknowledged no write there, so a write may be on any W other
  * replicas. Versions that reads have returned, which are on R replicas, must move too, and so must chosen consensus versions.
@@ -42,11 +43,11 @@ export interface VouchingOptions {
   readonly store: Pick<Store, 'status' | 'setVouched' | 'vouchAgain'>;
   readonly clusterFile: Pick<ClusterFile, 'state' | 'update'>;
   readonly observer: Observer;
-  /** When this life of the node began, in monotonic time. */
+  /** When this incarnation of the node began, in monotonic time. */
   readonly lifeBeganAtMs: number;
   /** True if the node was removed, and hands over its records. */
   readonly isRemoved: boolean;
-  /** The vouching under the former owners. A partition that the node vouched for there stays vouched for. */
+  /** The `Vouching` of the previous placement. The node continues to vouch for the partitions that it vouched for there. */
   readonly former?: Pick<Vouching, 'vouchesFor'> | undefined;
   /** The replicas of a partition in each other region; undefined if there is no other region. */
   readonly beyond?: OwnersBeyond | undefined;
@@ -54,11 +55,11 @@ export interface VouchingOptions {
   readonly foreignAt: (member: NodeId) => Promise<readonly number[] | undefined>;
 }
 
-/** Undefined while a region is silent, and can't be compared. */
+/** Returns undefined while some region is unreachable, since its replicas can't be compared then. */
 type OwnersBeyond = (partition: number) => readonly (readonly NodeId[])[] | undefined;
 
 interface DoubtedPartition extends Pick<OwnedPartition, 'others' | 'isNew'> {
-  /** Any this many other replicas that vouch for the partition together hold all its acknowledged writes. */
+  /** The number of other replicas that must be compared and must vouch for the partition. Together they hold all acknowledged writes. */
   readonly needed: number;
   /** True if former owners that the placement does not name may still hold records of the partition. */
   readonly isFromFile: boolean;
@@ -146,8 +147,8 @@ export class Vouching {
   }
 
   /**
-   * True if this node was complete in the partition whenever it promised a ballot there, and has lost nothing since: it began on an
-   * empty disk, and was restarted before it vouched for all of its partitions.
+   * True if this node had all data of the partition whenever it made a Paxos promise there, and has lost nothing since. This is the case if
+   * it began on an empty disk, and is in doubt only because it was restarted before it vouched for all of its partitions.
    */
   wasCompleteAtPromises(partition: number): boolean {
     return this.#doubt === 'fresh' && this.#doubted.get(partition)?.isNew === false;
@@ -159,9 +160,7 @@ export class Vouching {
     return doubted !== undefined && doubted.compared.get(peer) !== 'yes';
   }
 
-  /**
-   * Notes a finished comparison: this node now holds every record of the partition that the peer held when it began.
-   */
+  /** Notes a finished comparison: this node now holds every record of the partition that the peer held at the start of the comparison. */
   compared(
     partition: number,
     comparison: { readonly peer: NodeId; readonly theirs: Vouched; readonly beganAtMs: number },
@@ -248,7 +247,7 @@ export class Vouching {
     const asked = silent.filter(({ id }) => isUp(id));
     for (const { id } of asked) void this.#ask(id);
     if (asked.length > 0) return false;
-    // Quorums find the writes that only present owners have.
+    // If all silent members are current owners, read quorums will find their writes.
     return silent.length < config.quorum.w || silent.every(({ id }) => others.includes(id));
   }
 

@@ -2,12 +2,12 @@
  * Evicts keys to keep caches within their size. The members share an eviction cutoff (a "cut" in the code), and all of them drop the keys
  * that were last used before it (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
- * Every second, each node reports to the first live member: the bytes of each cache in its partitions, by age, and its cutoffs. A partition
- * is counted by its first live replica. That member adds up the reports, raises the cutoffs of caches that are too large, and sends cutoffs
- * and totals to all nodes. A node that can't reach it gets them from the member that it reports to instead. The highest cutoff from any
- * node applies, so any number of nodes may evict.
+ * Every second, each node sends a report to the first live member, with its cutoffs and a histogram of each cache's bytes by age. A
+ * partition is counted only by its first live replica. The first live member adds up the reports, raises the cutoffs of caches that are too
+ * large, and sends the cutoffs and totals to all nodes. A node that can't reach that member reports to the next live member, which relays
+ * them. The highest cutoff from any node applies, so it is safe if several nodes raise cutoffs at once.
  *
- * Ages and cutoffs are on the scale of timestamps, which continues from the latest timestamp after all clocks were set back.
+ * Ages and cutoffs are measured on the hybrid logical clock. It is ahead of the wall clock after all clocks were set back.
  */
 
 import { ageToKeep, bytesOfPieces, joinedPieces, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -58,16 +58,16 @@ interface Report {
   readonly settings: CacheSettings;
   readonly cuts: readonly CacheCut[];
   readonly measured?: Omit<CacheMeasure, 'atMs' | 'ages'> & {
-    /** Version of the cluster record by which its partitions were counted. */
+    /** Version of the cluster record (the membership) that determined which partitions the node counted. */
     readonly version: number;
     readonly agoMs: number;
-    /** Null for a cache whose keys the node is still looking for. */
+    /** Null for a cache whose existing keys the node has not finished identifying. */
     readonly ages: readonly (readonly AgePiece[] | null)[];
   };
 }
 
 interface Heard extends Report {
-  /** In monotonic time, and on the scale of timestamps. */
+  /** When the report arrived, on the monotonic clock and on the hybrid logical clock. */
   readonly atMs: number;
   readonly atTimestampMs: number;
 }
@@ -81,9 +81,9 @@ const grownBytesPerMs = 200_000;
 const measuringShare = 0.05;
 /** The maximum share of a cache that is kept free for its growth until the next check. */
 const growthShareMax = 0.1;
-/** Timestamps further ahead than this are from clocks that were set back, and advance at `aheadRate`. */
+/** If timestamps are further ahead of the wall clock than this, the clocks were set back, and timestamps advance at `aheadRate`. */
 const aheadMsMin = 60_000;
-/** How long a report counts. */
+/** Older reports are ignored. */
 const reportMsMax = 15_000;
 
 export class CacheTrimmer implements CachesApi {
@@ -98,7 +98,7 @@ export class CacheTrimmer implements CachesApi {
   /** The bytes of each cache after its last trim. */
   readonly #left = new Map<string, number>();
   #trimmedAtMs = Number.NEGATIVE_INFINITY;
-  /** When the older half of each cache begins, by the names of its prefixes. */
+  /** For each cache prefix, by its name in the index: the timestamp below which values are in the older half of the cache. */
   #oldMs: ReadonlyMap<string, number> = new Map();
 
   constructor(options: CacheTrimmerOptions) {
@@ -108,7 +108,7 @@ export class CacheTrimmer implements CachesApi {
     this.#task = new BackgroundTask({ name: 'caches', clock, observer, iterate, pauseAfterErrorMs: idleMs });
   }
 
-  /** `founding` are the caches of the nodes file, which apply until an operator sets others. */
+  /** `founding` is the list of caches in the nodes file, which applies until an operator changes the setting. */
   async start(founding: readonly CacheLimit[] = []): Promise<void> {
     const { node, caches } = this.#options;
     await caches.follow({ caches: founding, setAtMs: 0 });
@@ -262,7 +262,7 @@ export class CacheTrimmer implements CachesApi {
     return new Set(record.owners.flatMap((owners, partition) => (isOwn(owners) ? [partition] : [])));
   }
 
-  /** A key group that is defined by a prefix is one value, and is never evicted: its keys do not belong to a cache. */
+  /** Cutoffs that exempt key groups from eviction. All keys of a group prefix are stored as one value, which belongs to no cache. */
   #cutsOfGroups(): readonly CacheCut[] {
     const { node, caches } = this.#options;
     const { settings } = caches;
@@ -275,7 +275,7 @@ export class CacheTrimmer implements CachesApi {
       });
   }
 
-  /** The first live member reports to all nodes. Any other node reports to that member, and to the nodes that report to itself. */
+  /** The first live member sends its report to all nodes. Any other node sends it to that member and to the nodes that report to it. */
   async #report(record: ClusterRecord, measured: NonNullable<Report['measured']>): Promise<void> {
     const { node, caches, clock } = this.#options;
     const [reportsTo = node.id] = this.#up(record);
@@ -319,7 +319,7 @@ export class CacheTrimmer implements CachesApi {
     );
   }
 
-  /** Younger values are never evicted: they may still be in flight, or a running round may depend on them. */
+  /** The minimum age for eviction. Younger values may still be in flight, or a running consensus round may depend on them. */
   get #youngestMs(): number {
     const { requestTimeoutMs, clockSkewMsMax } = this.#options.timing;
     return 3 * requestTimeoutMs * this.#timestampRate + 2 * clockSkewMsMax;

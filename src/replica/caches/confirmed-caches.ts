@@ -1,6 +1,6 @@
 /**
- * Makes operators confirm a size that would empty a cache. A size without its unit, such as 2 for 2 GB, would do so within seconds. So a
- * size far below the current usage is applied only when it is requested twice.
+ * Makes operators confirm a size limit that would evict nearly a whole cache. A forgotten unit, such as 2 instead of 2GB, would empty the
+ * cache within seconds. So a limit far below the current usage is applied only when it is requested twice.
  */
 
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';

@@ -1,8 +1,8 @@
 /**
  * Approximates LRU eviction: renews old values of a cache when they are read, so that keys in use are not evicted.
  *
- * A value is old if it is in the older half of its cache. So it is renewed at most twice while all other values are replaced, and the cache
- * keeps nearly the same keys as with exact LRU.
+ * A value is old if it is in the older half of its cache. So a value is renewed at most twice in the time that it takes to replace the
+ * whole cache, and the cache keeps nearly the same keys as with exact LRU.
  *
  * A renewal must lose to every client write, even one that so far exists only in hints. A plain write can't guarantee that, since it needs
  * a later timestamp than the value. So a renewal is a rewrite by consensus, which keeps the value's write time.
@@ -49,14 +49,14 @@ export class UsedKeys implements UsedKeysListener {
     const name = keyText(key);
     if (this.#underWay.has(name)) return;
     this.#underWay.add(name);
-    // The bytes may belong to a request, whose buffer is used again.
+    // Copies the key, since its bytes may be in a request buffer that will be reused.
     void this.#renew(copyOf(keyOf(key)), dot).finally(() => this.#underWay.delete(name));
   }
 
   /** Renews a value. If that fails, its next use retries. */
   async #renew(key: Uint8Array, dot: Dot): Promise<void> {
     const { node, observer } = this.#options;
-    // A key of a group has a dot of its own, which a rewrite of the group's record would not advance.
+    // A key in a key group has its own version id (dot), which a rewrite of the group's record would not advance.
     const isInGroup = node.groupOf(key) !== undefined;
     const outcome = await node.change({
       key,

@@ -1,9 +1,10 @@
 /**
- * Adopts the stability floors of other nodes. A floor is valid for all replicas, including this node, since all were in sync up to it.
+ * Adopts the stability floors (tombstone GC watermarks) that other nodes report. A floor is valid for all replicas of its partition,
+ * including this node, since all of them were in sync up to that timestamp.
  *
- * While this node does not vouch for a partition, it still accepts the older versions that it lacks. Before it vouches again, it drops its
- * strays: versions below the floor that only its old disk has. If another replica lacks such a version, the key was deleted and its
- * tombstone purged while this disk was away. Versions above the floor are left to anti-entropy.
+ * A node that may have lost writes in a partition (it does not "vouch" for it) still accepts versions from below the floor, so that it can
+ * be repaired. Before it vouches again, it drops its "strays": versions below the floor that another replica lacks. Such a key was deleted,
+ * and its tombstone purged, while this disk was offline. Versions above the floor are left to anti-entropy.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -16,9 +17,7 @@ import { compareTokens, type Token, type TokenRange } from '../../core/ring/toke
 import { equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
 import type { OwnerExchange } from '../repair/owner-exchange.ts';
 
-/**
- * Resolves once the floors are raised. If the disk refuses the floors now, the next comparison tries again.
- */
+/** Resolves once the floors are raised. If they can't be saved, the next anti-entropy comparison tries again. */
 export async function adoptFloors(
   parts: { readonly store: Store; readonly observer: Observer },
   floors: readonly PartitionFloor[],

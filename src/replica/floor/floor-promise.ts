@@ -1,10 +1,10 @@
 /**
- * This node's closed timestamp, called its floor promise: up to that time it coordinates no more writes, and refuses new writes and new
- * hints. The stability floor can't rise above it.
+ * This node's closed timestamp, also called its floor promise. The node coordinates no more writes with timestamps up to that time, and
+ * refuses new writes and hints that are that old. The stability floor (the tombstone GC watermark) can't rise above it.
  *
- * The closed timestamp trails the wall clock by more than an ordinary write ever needs, and stays below every write in flight here. It
- * needs no file of its own. Each advance first mints a timestamp, so after a restart the clock's durable bound is above it, and the node
- * treats everything that could have been closed as closed.
+ * The closed timestamp trails the wall clock by more than the duration of an ordinary write, and stays below every write in flight here. It
+ * is not stored. Instead, each advance first takes a timestamp from the node's clock, whose upper bound is persisted. After a restart, the
+ * node derives from that bound the highest time that it could have closed.
  */
 
 import type { Timing } from '../../core/config.ts';

@@ -1,17 +1,17 @@
 /**
- * The stability floor (tombstone floor): below it the replicas of a partition purge tombstones, because no member can still deliver an
- * older version (docs/decisions/0012-deletes-need-no-timer.md).
+ * Advances the stability floor, the tombstone GC watermark of a partition. Replicas purge tombstones below it, because no member can still
+ * deliver an older version (docs/decisions/0012-deletes-need-no-timer.md).
  *
  * The first replica of a partition is the leader for its floor. Every `floorMs` it does the following:
  *
  * 1. It asks every member for its oldest hint, and for its closed timestamp (floor-promise.ts), up to which it delivers nothing new.
  * 2. It compares the replicas' versions up to the earliest of these times.
- * 3. If all replicas vouch for the partition and are equal, it sends the new floor to all members.
+ * 3. If the replicas are equal, and none of them may have lost acknowledged writes, it sends the new floor to all members.
  *
  * Nodes of other regions may deliver older versions too, and their replicas must be equal as well. So the leader asks them like members,
  * and each region has its own leaders.
  *
- * A replica that misses the new floor raises its floor at its next comparison. Operators can see why a floor is blocked.
+ * A replica that misses the new floor learns it at its next anti-entropy comparison. Operators can see why a floor is blocked.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -60,7 +60,7 @@ export class StabilityFloor {
   readonly #foreign: readonly number[];
   /** For each partition that this node leads, why its floor was blocked at the last attempt. */
   readonly #reasons = new Map<number, string>();
-  /** All other regions at the beginning of this attempt. A region that falls silent meanwhile still counts. */
+  /** The other regions, as known when this attempt began. A region that becomes unreachable during the attempt is still required. */
   #regions: readonly HeardRegion[] = [];
 
   constructor(options: StabilityFloorOptions) {
@@ -80,7 +80,7 @@ export class StabilityFloor {
       observer,
       iterate: (signal) => this.#iterate(signal),
       pauseAfterErrorMs: floorMs,
-      // At the start, members may not have connected yet. A short pause spares operators a false alarm, and the floor a
+      // Just after a start, members may not have connected yet. An immediate attempt would report the floor as blocked, and delay it by a
       // whole period.
       firstAfterMs: Math.min(floorMs, 2 * peerDownAfterMs),
     });
@@ -226,7 +226,7 @@ export class StabilityFloor {
     return await Promise.all(answers);
   }
 
-  /** Each replica's sums of these partitions, over the versions up to `upToMs`. */
+  /** Asks each replica for its Merkle hashes of these partitions, over the versions with timestamps up to `upToMs`. */
   async #askOwners(
     partitions: readonly number[],
     upToMs: number,

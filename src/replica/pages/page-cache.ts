@@ -1,6 +1,6 @@
 /**
- * A cache of recently read B+tree pages. Every read of a tree passes its inner pages, and a node that is no replica of the tree would fetch
- * them each time. Pages are immutable, so the cache needs no invalidation.
+ * A cache of recently read B+tree pages. Every read of a tree goes through its inner pages, and without the cache a node that is not a
+ * replica of the key would fetch them each time. Pages are immutable, so the cache needs no invalidation.
  *
  * A page is cached under its own name and that of its tree: a multi-key transaction gives all its keys the same version, so page names are
  * unique only within one tree.
@@ -41,7 +41,7 @@ export class PageCache {
     return bytes;
   }
 
-  /** A short text for a page: its name, and the token of its tree. */
+  /** The cache key of a page: its name, followed by the token of its tree. */
   #textOf(tree: TreeName, name: PageName): string {
     if (tree !== this.#tree) {
       const { high, low } = tokenOfTree(tree);

@@ -50,7 +50,7 @@ export class PageExchange implements PageSources {
     this.limits = options.config.pageLimits ?? pageLimits;
   }
 
-  /** The pages of a version that is a tree; undefined for any other. */
+  /** The pages of a record whose value is a B+tree; undefined for any other record. */
   pagesOf(record: StoredRecord | undefined): TreePages | undefined {
     return pagesOfTree(record, this);
   }

@@ -1,10 +1,10 @@
 /**
- * Garbage collection of B+tree pages: deletes the pages that no version needs any more, once a tree has half as many dead pages as live
- * ones, or its key has another value.
+ * Garbage collection of B+tree pages. Unreferenced pages are deleted once a tree has half as many dead pages as live pages, or once its key
+ * holds a different value.
  *
- * A replica can't decide that from its own version: that version may never be chosen, and the next version then needs the pages of its
- * predecessor. So the newest version is rewritten by a consensus round first. Once this node holds that version, or a later one, the only
- * live pages are those below it and those with later names. All other pages are dead for ever.
+ * A replica can't tell from its own version which pages are dead: Paxos may never choose that version, and the next version then needs the
+ * pages of its predecessor. So the newest version is first rewritten by a consensus round. Once this node holds the result, or a later
+ * version, the only live pages are those reachable from its root and those written by later versions. All other pages are permanently dead.
  *
  * A tree is read once after a start or a change of members, and then only after its pages or its key have changed.
  */
@@ -22,7 +22,7 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { WholeTrees } from './whole-trees.ts';
 
-/** Dead pages may gather up to this share of the live ones, and a few more. */
+/** A tree is swept once its dead pages exceed this share of its live pages, plus `deadMin`. */
 const deadShareMax = 1 / 2;
 const deadMin = 8;
 const lookMs = 10_000;
@@ -32,7 +32,10 @@ const ownWriteMs = 500;
 /** The trees visited per event-loop tick: a millisecond or two if they are read. */
 const treesPerTurn = 64;
 
-/** When a tree needs its next visit: at the next sweep, once it has changed, or also once its stability floor has risen. */
+/**
+ * When a tree needs its next visit: at the next sweep, after it has changed, or after either a change or a rise of its partition's
+ * stability floor (the tombstone GC watermark).
+ */
 type NextVisit = 'next-sweep' | 'changed' | 'floor-raised';
 
 /** A tree that needs no visit while its state stays the same. */
@@ -42,7 +45,7 @@ interface SettledTree {
   readonly floorMs: number | undefined;
 }
 
-/** Sorts after all actors, so a dot with it is later than any version of the same time. */
+/** Sorts after all actor ids, so a version id (dot) with this actor is later than any version with the same timestamp. */
 const lastActor = '\u007e';
 
 export class PageSweep {
@@ -123,7 +126,7 @@ export class PageSweep {
       if (records.length === 0) await this.#store.pages.forget(tree, { live: [], until: endOf(Infinity) });
       return records.length === 0 ? 'next-sweep' : 'changed';
     }
-    // An intent may need the pages of two versions. It will be resolved shortly.
+    // The write intent of a transaction may need the pages of both the old and the new version. It will be resolved shortly.
     if (!this.#vouchesFor(partition) || records.some(({ isIntent }) => isIntent)) return 'next-sweep';
     if (root !== undefined) {
       const isWhole = damaged === 0 || (await this.#trees.mend(root));
@@ -154,7 +157,7 @@ export class PageSweep {
    */
   async #decided(key: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
     const { agreement, config, clock, homes } = this.#nodeContext;
-    // Later versions are plain or come from the home region, and bring their own pages.
+    // Consensus for this key does not run here. Later versions are plain writes or come from the home region, and bring their own pages.
     if (homes?.isAgreedHere(key) === false) return key;
     const written = await agreement.settle(key, config.timing.requestTimeoutMs, signal);
     if (written === undefined) return undefined;

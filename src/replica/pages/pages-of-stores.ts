@@ -19,7 +19,7 @@ export class PagesOfStores implements PageSources {
     this.#others = others;
   }
 
-  /** The pages of a version that is a tree; undefined for any other. */
+  /** The pages of a record whose value is a B+tree; undefined for any other record. */
   pagesOf(record: StoredRecord | undefined): TreePages | undefined {
     return pagesOfTree(record, this);
   }

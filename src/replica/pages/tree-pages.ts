@@ -18,7 +18,7 @@ import type { PageLimits } from '../../core/pages/page-cut.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { PageCache } from './page-cache.ts';
 
-/** A collection up to this size is written whole, which costs no more than a few pages. */
+/** A collection up to this size is stored as a single value, which costs no more than writing a few pages. */
 export const treesFromBytes = 8_192;
 
 /**
@@ -29,7 +29,7 @@ const decodedMax = 1_024;
 
 /** The loads that a command needs to descend one tree. Later loads also prefetch. */
 const loadsWithoutMore = 3;
-/** Pages of about 8 MiB. */
+/** The maximum number of pages that one load prefetches: about 8 MiB. */
 const morePagesMax = 8_192;
 
 /** The disk, the cache and the other nodes that pages come from. */
@@ -43,7 +43,7 @@ export interface PageSources {
   fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]>;
 }
 
-/** The pages of a version that is a tree; undefined for any other. */
+/** The pages of a record whose value is a B+tree; undefined for any other record. */
 export function pagesOfTree(record: StoredRecord | undefined, sources: PageSources): TreePages | undefined {
   if (record?.isTree !== true) return undefined;
   const value = decodeTreeValue(record.version.value);
@@ -68,12 +68,12 @@ export class TreePages implements PageSource {
     this.#sources = options.sources;
   }
 
-  /** The trees as they are stored. */
+  /** The B+trees of the stored value, one for each root. */
   get trees(): readonly PageTree[] {
     return this.value.roots.map((root) => new PageTree(root, this, this.#sources.limits));
   }
 
-  /** These pages, with the trees of an entry as their roots. */
+  /** Returns a `TreePages` with the same page sources, but with the roots of `trees`, which belong to one entry of this value. */
   within(trees: readonly PageTree[]): TreePages {
     const value = { began: this.value.began, roots: trees.map(({ root }) => root) };
     return new TreePages({ name: this.name, value, sources: this.#sources });
@@ -146,8 +146,8 @@ export class TreePages implements PageSource {
 }
 
 /**
- * Runs a function on a tree repeatedly until it lacks no page. Undefined if a page is unavailable. Returns a `Promise` only if a page must
- * be loaded.
+ * Calls `run`, and if it hit missing pages, loads them and calls it again. Returns undefined if a page is unavailable. Returns a `Promise`
+ * only if a page must be loaded.
  */
 export function withPages<Result>(
   pages: LoadedPages | undefined,
@@ -164,7 +164,7 @@ export const restIsAway = {
 
 export type LoadedPages = Pick<TreePages, 'isLacking' | 'load'>;
 
-/** Lets `withPages` wait for something else too, such as the pages of several trees. */
+/** Adapts any loader to `withPages`, such as a loader for the pages of several trees. */
 export class PagesBehind implements LoadedPages {
   readonly #isLacking: () => boolean;
   readonly load: () => Promise<boolean>;

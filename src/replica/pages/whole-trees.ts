@@ -1,12 +1,14 @@
 /**
- * Maintains the invariant of paged values: a replica that holds a version holds all pages below it. Such a tree is "whole".
+ * Maintains the invariant of values that are stored as B+trees: a replica that holds a version also holds all pages reachable from its
+ * root. Such a tree is called "whole".
  *
  * Pages are stored from the leaves up. So a node that has a page has all pages below it, and the top pages of a version show what is
  * missing. A replica that was down reads and fetches only new pages.
  *
- * A pending owner accepts versions from the start, even if it lacks some of their pages: otherwise updates of a large value would wait
- * until the value has been fetched. The former owners have the pages meanwhile. Before the pending owner vouches for the partition, it
- * fetches all trees, and from the final pass on it accepts only whole trees.
+ * A pending owner (a node to which the partition is moving) at first accepts versions even if it lacks some of their pages: otherwise
+ * updates of a large value would wait until the value has been fetched. The former owners have the pages meanwhile. Before the pending
+ * owner declares its copy of the partition complete ("vouches" for it), it fetches all trees. From the final pass of that fetch on, it
+ * accepts only whole trees.
  */
 
 import { textOfName, type PageName } from '../../core/pages/page-name.ts';
@@ -52,7 +54,7 @@ export class WholeTrees {
     return this.#strict.has(partition);
   }
 
-  /** Whether all pages below a version are here, or came with it. True for a version that is no tree. */
+  /** Whether all pages of a version are stored here or are among `pages`. True for a version that is not a tree. */
   isWhole(record: StoredRecord, pages: readonly RunPage[] = []): boolean {
     if (record.isIntent) return possibleRecords(record).every((each) => this.isWhole(each, pages));
     if (!record.isTree) return true;
@@ -156,7 +158,7 @@ export class WholeTrees {
   async #mendParts(tree: TreeName, parts: readonly PagePart[]): Promise<boolean> {
     if (!(await this.#bring(tree, namesOf(parts), new Map()))) return false;
     for (const { name, pages } of parts) {
-      // A single page has nothing below it.
+      // A subtree of one page is a leaf.
       if (pages === 1) continue;
       const page = await this.#read(tree, name);
       if (page === undefined || !(await this.#mendParts(tree, partsIn(page)))) return false;
@@ -182,7 +184,7 @@ export class WholeTrees {
     const look = async (parts: readonly PagePart[]): Promise<boolean> => {
       for (const { name, pages } of parts) {
         names.push(name);
-        // A single page has nothing below it.
+        // A subtree of one page is a leaf.
         if (pages === 1) continue;
         const held = await this.#exchange.store.get(tree, name);
         if (held === undefined || !(await look(partsIn(decodePage(held.version.value))))) return false;
