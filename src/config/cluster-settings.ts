@@ -43,7 +43,7 @@ export interface ClientTlsSettings {
   readonly mode: PeerTlsMode;
   /** Whether clients have to present a certificate. */
   readonly clientCertificates: boolean;
-  /** The node whose files this machine has. It uses them to connect to nodes whose own files it lacks. */
+  /** The node whose TLS files are on this machine. They are used to connect to any node whose own files are not here. */
   readonly localNode?: NodeId | undefined;
 }
 
@@ -64,7 +64,7 @@ export interface ClusterSettings {
   readonly allowedOrigins: readonly string[];
   /** Whether `FLUSHALL` of Redis clients deletes all keys. */
   readonly redisFlush: boolean;
-  /** Whether transactions of Redis clients may be batches on several keys. */
+  /** Which kinds of Redis transaction on several keys are allowed. */
   readonly redisTransactions: 'all' | 'batch' | 'one-key';
   readonly durability: Durability;
   readonly peerTls: PeerTlsSettings | undefined;
@@ -74,7 +74,7 @@ export interface ClusterSettings {
   readonly users: UsersSettings | undefined;
   /** Settings that are allowed but most likely a mistake, a sentence each. */
   readonly warnings: readonly string[];
-  /** The fields of the nodes file that a node which joins needs too. */
+  /** The fields of the nodes file that a joining node needs too. */
   readonly shared: Readonly<Record<string, unknown>>;
 }
 
@@ -134,7 +134,7 @@ export function ofNode<
   return { ...files, ca: files.ca && named(files.ca), cert: named(files.cert), key: named(files.key) };
 }
 
-/** Marks the addresses of a node at which clients have to speak TLS. */
+/** Adds the TLS settings to a node's client addresses, if clients must use TLS. */
 export function reachedBy(node: ClusterNode, tls: ClientTlsSettings | undefined): ClusterNode {
   if (tls?.mode !== 'required') return node;
   const how = { tls: connectingWith(tls, node) };

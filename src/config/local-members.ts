@@ -2,8 +2,9 @@
  * The nodes of a cluster on this machine: the nodes of the nodes file, plus nodes that have joined since,
  * minus nodes that have left.
  *
- * Each data folder holds the cluster record that its node served last (`cluster.json`), so the newest record defines the members,
- * even while no node runs. Two clusters may share a parent folder: records of another founding or another cluster id do not count.
+ * Each data folder holds its node's latest cluster record (the agreed membership, in `cluster.json`), so the newest record defines the
+ * members, even while no node runs. Two clusters may share a parent folder, so records with a different cluster id or `founding` (the
+ * fingerprint of the initial configuration) are ignored.
  */
 
 import { join } from 'node:path';
@@ -21,7 +22,7 @@ export interface LocalMembers {
 }
 
 /**
- * `founding` identifies the cluster of the nodes file. Its records count even if the folders of all founders are gone.
+ * `founding` identifies the cluster of the nodes file. Its records count even if the folders of all initial members are gone.
  */
 export async function localMembers(
   file: FileNodes,

@@ -21,7 +21,7 @@ export function nodesFilePath(config: string): string {
 
 /**
  * Reads the nodes file for a value of `--config`; throws `CONFIG_INVALID`. The result has the present members, as recorded in the
- * data folders of this machine. For another file than the default one, `dataRoot` must say where these folders are.
+ * data folders of this machine. For a non-default file, `dataRoot` must say where these folders are.
  */
 export async function readNodesFileOrDefault(config: string, dataRoot?: string): Promise<ClusterSettings> {
   // Loaded late: commands with an address need no file and should not wait for its schema.

@@ -256,7 +256,7 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
   [
     'groups without a list',
     { groups: '{}' },
-    /groups is "\{\}", but must be a list such as \["\{\}", "bull:"\]/,
+    /groups is "\{\}", but must be a list of key prefixes, such as \["\{\}", "bull:"\]/,
   ],
   [
     'a cache without a size',

@@ -67,8 +67,8 @@ async function readUsersFile(path: string): Promise<UsersSettings> {
 }
 
 /**
- * Checks the text of a nodes file; `path` is only for messages. Users in a file of their own are left out, so the
- * result lets no client in. Throws `CONFIG_INVALID`.
+ * Checks the text of a nodes file; `path` is only for messages. A separate users file is not read, so in that case the result has an
+ * empty user list, which admits no client. Throws `CONFIG_INVALID`.
  */
 export function parseNodesFile(text: string, path: string): ClusterSettings {
   const fields = parseJson(text, path);

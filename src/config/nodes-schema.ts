@@ -1,6 +1,6 @@
 /**
- * The shape of `nodes.json`, field by field. Every schema states the allowed values as "must be …", for the
- * sentences of `schema-problems.ts`.
+ * The shape of `nodes.json`, field by field. Every schema's error text starts with "must be", so that `schema-problems.ts` can build a
+ * sentence from it.
  */
 
 import * as z from 'zod';
@@ -20,7 +20,8 @@ import { siblingsSchema } from '../frontends/siblings-schema.ts';
 import { userFields, usersSchema } from './users-schema.ts';
 import { problemWithNames } from '../core/groups/group-names.ts';
 
-const error = 'must be a list such as ["{}", "bull:"]: "{}" for keys that share a {tag}, and key prefixes';
+const error =
+  'must be a list of key prefixes, such as ["{}", "bull:"]; the entry "{}" groups keys by {hash tag}';
 
 const groupsSchema = z.array(z.string({ error }), { error }).superRefine((names, context) => {
   const problem = problemWithNames(names);
@@ -177,7 +178,7 @@ const fileSchema = z.strictObject(
   { error: 'must be an object with "nodes"' },
 );
 
-/** The file as checked field by field, before defaults. */
+/** The content of the file after each field was validated, and before defaults are applied. */
 export type NodesFile = z.infer<typeof fileSchema>;
 
 /** Checks each field separately; `nodes-checks.ts` compares fields with each other. */

@@ -1,5 +1,5 @@
 /**
- * The members of a cluster record, as nodes with their addresses.
+ * Converts the members of a cluster record (the membership and settings that the cluster has agreed on) to nodes with addresses.
  *
  * A nodes file takes precedence for the addresses of its nodes: an address can change there while the record, which needs a
  * majority, still names the former address.
@@ -16,7 +16,7 @@ import type { ClusterNode } from './cluster-node.ts';
 /** The nodes of a nodes file, and the TLS settings by which clients reach all of them. */
 export type FileNodes = Pick<ClusterSettings, 'nodes' | 'tls'>;
 
-/** Stands for the nodes file of a node that has none. */
+/** A placeholder for a node that has no nodes file. */
 export const noFile: FileNodes = { nodes: [], tls: undefined };
 
 /** The members as nodes. A member that `file` lists too is taken from the file. */
@@ -30,9 +30,9 @@ export function nodesOfRecord(
 }
 
 /**
- * The members as a command on this machine reaches them. Nodes in containers know each other by names that
- * mean nothing outside, where their ports are published: if all nodes of the file are published on one host,
- * the nodes that joined are assumed to be published there too.
+ * The members as a command on this machine reaches them. Nodes in containers use host names that don't resolve outside, so commands use
+ * their published ports. If the file has all its nodes published on one host, nodes that joined later are assumed to be published on
+ * that host too.
  */
 export function nodesFromHere(members: readonly ClusterMember[], file: FileNodes): readonly ClusterNode[] {
   const listed = members.flatMap((member) => {
@@ -49,7 +49,7 @@ export function nodesFromHere(members: readonly ClusterMember[], file: FileNodes
   );
 }
 
-/** Follows the members of a running node, which change without a restart. */
+/** Returns a getter for the current members, which can change while the node runs. */
 export function nodesNow(record: () => ClusterRecord, file: FileNodes): () => readonly ClusterNode[] {
   let seen: ClusterRecord | undefined;
   let nodes: readonly ClusterNode[] = [];
@@ -61,7 +61,7 @@ export function nodesNow(record: () => ClusterRecord, file: FileNodes): () => re
   };
 }
 
-/** A sentence if the nodes file lists other members than the cluster record, which takes precedence; undefined if they match. */
+/** A warning if the nodes file and the cluster record list different members (the record wins); undefined if they match. */
 export function differenceOf(
   file: Pick<ClusterSettings, 'path' | 'nodes'>,
   { members }: Pick<ClusterRecord, 'members'>,
@@ -75,7 +75,7 @@ export function differenceOf(
   );
 }
 
-/** A sentence for a nodes file whose shared settings differ from the settings in the cluster record; undefined if they are equal. */
+/** A warning for a nodes file whose shared settings differ from the settings in the cluster record; undefined if they are equal. */
 export function settingsDifferenceOf(
   path: string | undefined,
   { siblings, groups = [] }: SharedSettings,
@@ -88,21 +88,21 @@ export function settingsDifferenceOf(
       .join(', ');
   const differences = [
     settings?.siblings && {
-      what: 'keeps siblings of',
+      what: 'sets "siblings" to',
       listed: describeSiblings(siblings),
       agreed: describeSiblings(settings.siblings),
     },
-    settings?.groups && { what: 'has groups of', listed: named(groups), agreed: named(settings.groups) },
+    settings?.groups && { what: 'sets "groups" to', listed: named(groups), agreed: named(settings.groups) },
   ].flatMap((difference) => {
     if (difference === undefined || difference.listed === difference.agreed) return [];
     const { what, listed, agreed } = difference;
-    return [`${what} ${listed || 'no keys'}, but the cluster-wide setting is ${agreed || 'no keys'}`];
+    return [`${what} ${listed || 'an empty list'}, but the cluster-wide value is ${agreed || 'empty'}`];
   });
   if (differences.length === 0) return undefined;
-  return `${path ?? 'The nodes file'} ${differences.join(', and ')}: "mini-dynamo settings" changes that`;
+  return `${path ?? 'The nodes file'} ${differences.join(', and ')}. Change the cluster-wide value with "mini-dynamo settings"`;
 }
 
-/** The identity of the cluster that is founded by the nodes of a file. */
+/** The fingerprint of the initial configuration that a nodes file describes, which identifies its cluster. */
 export function foundingOf({ nodes, config: { partitions, quorum } }: ClusterSettings): number {
   return foundingRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n }).founding;
 }

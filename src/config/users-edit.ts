@@ -26,7 +26,7 @@ export interface StoredUsers {
   /** The file that has the users. */
   readonly path: string;
   readonly users: ReadonlyMap<string, StoredUser>;
-  /** The text of that file with other users. Throws `CONFIG_INVALID` if a node would refuse them. */
+  /** Returns the text of that file with its users replaced by `users`. Throws `CONFIG_INVALID` if a node would refuse them. */
   readonly textWith: (users: ReadonlyMap<string, StoredUser>) => string;
 }
 
@@ -96,7 +96,7 @@ async function readUsersFile(path: string): Promise<StoredUsers> {
   };
 }
 
-/** Names in the form in which nodes compare them. */
+/** Indexes users by their NFC-normalized names, the form in which nodes compare them. */
 function usersByName(users: Readonly<Record<string, StoredUser>>): ReadonlyMap<string, StoredUser> {
   return new Map(Object.entries(users).map(([name, user]) => [name.normalize('NFC'), user]));
 }
@@ -108,8 +108,8 @@ function refuseUnlessValid(raw: unknown, path: string): void {
 }
 
 /**
- * The text of an object with these users: `written` with only the changed ones edited, or else a new object with a line
- * for each. `gap` is the white space before its field in the file.
+ * Formats `users` as a JSON object. If there is existing text (`written`), only the changed users are edited in it. Otherwise each user
+ * gets one line. `gap` is the white space before the "users" field in the file.
  */
 function usersText(written: string | undefined, users: ReadonlyMap<string, StoredUser>, gap: string): string {
   if (written === undefined) {

@@ -1,5 +1,5 @@
 /**
- * The users of a nodes file, or of a file beside it, by their names:
+ * The schema of the users, which are listed by name in the nodes file or in a separate file:
  *
  *   "users": { "alice": { "password": "$scrypt$…", "write": ["cart/"] }, "ops": { "token": "$sha256$…", "admin": true } }
  *

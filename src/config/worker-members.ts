@@ -1,10 +1,10 @@
 /**
  * The workers of a node: processes on one machine, each with its own place in the ring.
  *
- * A node with `"workers": 3` stands for three members. The first has the id of the node, so that a node keeps
- * its records when it gets workers; the others are `<id>-2` and `<id>-3`. All of them listen at `addr`. For
- * peers and operators, worker 1 listens at `peerAddr`, and each further worker at the next port. The entry of
- * the node alone determines all this, so every node of the cluster computes the same members.
+ * A node with `"workers": 3` stands for three members. The first has the id of the node, so that a node keeps its data when workers are
+ * added; the others are `<id>-2` and `<id>-3`. All of them listen at `addr`. For peers and operators, worker 1 listens at `peerAddr`,
+ * and each further worker at the next port. The entry of the node alone determines all this, so every node of the cluster computes the
+ * same members.
  *
  * Workers of one node share its zone, so copies of a key go to different machines if there are enough. In a
  * file without zones each machine is a zone.
@@ -27,8 +27,7 @@ export interface NodeEntry {
 
 /** The members of these nodes, in their order. Throws `CONFIG_INVALID` for impossible workers. */
 export function membersOf(entries: readonly NodeEntry[]): ClusterNode[] {
-  // Without workers the default zone is the same for all nodes, and a change would move keys of existing
-  // clusters.
+  // Only clusters with workers default to one zone per machine. Doing so in other clusters would move their existing keys.
   const machinesAreZones = entries.some(hasWorkers);
   return entries.flatMap((entry) => {
     const zone = entry.zone ?? (machinesAreZones ? entry.id : '');

@@ -1,7 +1,7 @@
 /**
  * Addresses as `host:port`, for connections between nodes and for `--listen`.
  *
- * IPv6 addresses stand in brackets, as in a URL: `[::1]:9001`. Different spellings of one address
+ * IPv6 addresses are written in brackets, as in a URL: `[::1]:9001`. Different spellings of one address
  * (`[0::1]:9001`, `127.1:9001`) count as the same, because only one of two nodes with that address could
  * start. Names are not resolved, since their address may change.
  */

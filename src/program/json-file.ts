@@ -49,8 +49,8 @@ export function parseJson(written: string, path: string): unknown {
 }
 
 /**
- * Puts quotation marks around numbers such as `2.000` in valid JSON. `JSON.parse` would make them 2, and a schema could
- * no longer tell that 2000 may be meant.
+ * Puts quotation marks around numbers such as `2.000` in valid JSON. `JSON.parse` would make them 2, and a schema could no longer
+ * detect that the dot may be a thousands separator.
  */
 export function withAmbiguousNumbersQuoted(json: string): string {
   return json.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>

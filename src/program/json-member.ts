@@ -1,4 +1,4 @@
-/** Changes members of the object in a JSON file, and leaves all other text as its owner wrote it, comments included. */
+/** Edits members of the top-level object in a JSON file, and preserves all other text, including formatting and comments. */
 
 import { plainJson, withoutComments } from './commented-json.ts';
 
@@ -9,7 +9,7 @@ interface Member {
   readonly end: number;
 }
 
-/** The text of valid JSON, an object, with a member replaced or added at its end. `value` is JSON too. */
+/** Replaces the member `name` in `json`, or appends it. `json` must be the text of a valid object, and `value` is JSON text too. */
 export function withMember(json: string, name: string, value: string): string {
   const { members, close } = fieldsOf(plainJson(json));
   const member = members.find((candidate) => candidate.name === name);
@@ -25,7 +25,7 @@ export function withMember(json: string, name: string, value: string): string {
   return `${json.slice(0, end)}${comma}${kept}${added}${rest.slice(kept.length)}${json.slice(close)}`;
 }
 
-/** The text of an object without a member. Comments around the member stay. */
+/** Removes the member `name` from the text of an object. Comments around the member stay. */
 export function withoutMember(json: string, name: string): string {
   const { members } = fieldsOf(plainJson(json));
   const index = members.findIndex((candidate) => candidate.name === name);

@@ -2,7 +2,7 @@
 
 import { basename, delimiter, dirname, relative } from 'node:path';
 
-/** A call of this program, with the name that the user has called it by. */
+/** A command line for this program, which starts the program the same way as the user did. */
 export function printedCommand(...words: readonly string[]): string {
   return [programName(process.argv[1] ?? '', process.env), ...words.map((word) => quoted(word))].join(' ');
 }
@@ -16,7 +16,7 @@ export function quoted(word: string, platform = process.platform): string {
 /** The name to call the program by. `script` is the path that Node runs, which may be a link. */
 export function programName(script: string, environment: NodeJS.ProcessEnv): string {
   const name = 'mini-dynamo';
-  // npm, also when called by make, finds the program in the project's folder, but the shell may not.
+  // Under npm (even through make) the project's programs are on the PATH, but in the user's shell they may not be.
   if (environment['npm_command'] !== undefined) return `npx ${name}`;
   const isOnPath = (environment['PATH'] ?? '').split(delimiter).includes(dirname(script));
   if (basename(script) === name && isOnPath) return name;

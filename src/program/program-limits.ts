@@ -19,7 +19,7 @@ export const programLimits = {
   usersCheckMs: 2_000,
   /** The interval at which a node checks its readiness and failed requests, to log them; a check costs 50 µs. */
   serviceCheckMs: 1_000,
-  /** The time that a node must be ready again before its log says so, and the time that it may take to become ready. */
+  /** How long a node must stay ready before its recovery is logged. Also the grace period at startup before "not ready" is logged. */
   serviceSteadyMs: 10_000,
   /** Minimum interval between log lines that count failed requests. */
   failureLineMs: 60_000,

@@ -13,14 +13,14 @@ export const laterHeapFlags: readonly string[] = [
   // Lets the heap and its external buffers grow to four times the live data between two full collections, at the cost of that
   // memory. With V8's default, a few values of 4 MiB a second make each node collect several times a second.
   '--heap-growing-percent=300',
-  // Objects of requests often outlive one young collection, so V8 would begin to allocate similar objects in the old generation.
+  // Per-request objects often survive one scavenge, so V8 would pretenure them (allocate them directly in the old generation).
   // There they keep their whole request alive until a full collection, which costs atomic updates a tenth of their CPU time.
   '--no-allocation-site-pretenuring',
 ];
 
 /**
- * Node does not start with an unknown flag, and these are V8's own. At run time an unknown flag is only reported, so they are set
- * here.
+ * Sets these V8-internal flags at run time, where an unknown flag only prints an error. On the command line, an unknown flag would stop
+ * Node from starting.
  */
 export function tuneHeap(): void {
   for (const flag of laterHeapFlags) setFlagsFromString(flag);
@@ -29,8 +29,8 @@ export function tuneHeap(): void {
 /**
  * Settings for glibc; other C libraries ignore them.
  *
- * By default glibc takes ever larger blocks from its heap instead of from the system, and outgrown index tables fragment that
- * heap. A fixed limit lowers the memory from 63 to 51 bytes for each of five million written keys (benchmark/memory-per-key.ts).
+ * By default glibc keeps raising its mmap threshold, so index tables freed after a resize fragment the heap. With five million written
+ * keys, a fixed threshold lowers memory use from 63 to 51 bytes per key (benchmark/memory-per-key.ts).
  *
  * Index lookups access blocks of many MiB at random, so with 4 KiB pages most lookups miss the TLB. Huge pages for large blocks
  * save 6 to 8 % of the CPU time of a pipelined request.

@@ -18,8 +18,8 @@ const waitMsMax = 10_000;
 const lookAgainMs = 50;
 
 /**
- * Replaces the text of a file by what `next` returns, which may read the file: no other command changes it meanwhile. A missing
- * file is created with the permissions of `model`. Throws `CommandFailure`, with the file as it was.
+ * Replaces the text of a file with the result of `next`. `next` runs under the lock, so it can safely read the file. A missing
+ * file is created with the permissions of `model`. On failure, throws `CommandFailure` and leaves the file unchanged.
  */
 export async function rewriteFile(
   path: string,

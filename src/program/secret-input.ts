@@ -8,7 +8,7 @@ import { CommandFailure } from './command-failure.ts';
 /** Resolves to the line that the user types. Rejects with `CommandFailure` at Ctrl+C and Ctrl+D. */
 export async function askSecretly(question: string): Promise<string> {
   process.stderr.write(question);
-  // Readline shows what is typed on its output, so the output is discarded.
+  // Readline echoes the input to its output stream, so that stream discards everything.
   const output = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: process.stdin, output, terminal: true });
   try {

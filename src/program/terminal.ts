@@ -43,7 +43,7 @@ export function isRead(): boolean {
 }
 
 /**
- * Keeps this process alive when its output fails: a node must still serve, and a command must finish its
+ * Keeps this process alive when writing to its output fails: a node must still serve, and a command must finish its
  * work. `onFault` is called when results are lost, such as on a full disk, but not when their reader has
  * gone.
  */

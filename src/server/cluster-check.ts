@@ -1,12 +1,12 @@
 /**
- * Checks whether a node that starts still fits its cluster.
+ * Checks at startup that a node is still a member of its cluster, and has the right replication factor.
  *
  * - The node may have been removed while it was down, and its disk would serve values that were replaced or
  *   deleted since. So it asks the other members, and starts if none answers: they may all be about to start.
- *   It also starts if most members still count it in: members that removed it without a majority are another
+ *   It also starts if most members still list it as a member: members that removed it without a majority are another
  *   cluster. Answers with another cluster id don't count.
- * - Once members have changed, the number of copies stays as it is. A node with another `n` would take other nodes
- *   for the owners.
+ * - Once members have changed, `n` can no longer change. A node with a different `n` would compute the wrong replicas
+ *   for its keys.
  */
 
 import { StoreError } from '../core/errors.ts';

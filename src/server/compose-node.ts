@@ -1,6 +1,6 @@
 /**
- * Composes a node from the real disk, clock, store, network and frontends. Its life cycle is the one that the
- * simulator runs too (`replica/node-process.ts`).
+ * Composes a node from the real disk, clock, store, network and frontends. The simulator runs the same life-cycle code
+ * (`replica/node-process.ts`).
  */
 
 import { StoreError } from '../core/errors.ts';

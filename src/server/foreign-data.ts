@@ -1,8 +1,8 @@
 /**
  * Checks that the data in a folder belongs to the node that is about to start there. Changes nothing.
  *
- * The node repeats the check, under its lock. The early check stops a wrong nodes file from starting nodes without data, which
- * would begin a cluster of their own.
+ * The node repeats the check, under its lock. The early check matters if the nodes file is wrong: the nodes that have no data yet would
+ * still start, and bootstrap a separate cluster.
  */
 
 import { FileDisk } from '../platform/disk/file-disk.ts';

@@ -1,7 +1,7 @@
 /**
  * Translates command lines of the Go demo: `--id=n1 --config=nodes.json` without a command, with one dash or
- * two, and underscores between words. A flag without a meaning here is refused with the name of its
- * successor, because its setting would silently have no effect.
+ * two, and underscores between words. An unsupported flag is rejected with a message that names its replacement, instead of being
+ * silently ignored.
  */
 
 import { UsageFailure } from '../program/command-failure.ts';
@@ -14,7 +14,7 @@ const kept: ReadonlyMap<string, string> = new Map([
   ['data_dir', '--data-dir'],
 ]);
 
-/** Flags without a meaning here, each with its successor. */
+/** Unsupported flags, each with a description of its replacement. */
 export const successors: ReadonlyMap<string, string> = new Map([
   ['hintwal', "hints are stored in the node's own log, under --data-dir"],
   ['kvwal', 'the log is the data, under --data-dir'],
@@ -28,7 +28,7 @@ export const successors: ReadonlyMap<string, string> = new Map([
   ['ae_max', 'anti-entropy fetches differences in batches, as fast as the load of clients allows'],
 ]);
 
-/** Returns the command line for `serve`; throws `UsageFailure` for a flag without a meaning here. */
+/** Returns the command line for `serve`; throws `UsageFailure` for an unsupported flag. */
 export function translateGoFlags(commandLine: readonly string[]): string[] {
   const [first = ''] = commandLine;
   if (first !== 'serve' && goFlag(first) === undefined) return [...commandLine];

@@ -1,4 +1,4 @@
-/** SIGHUP: a node reopens its log, and reads its certificates and users again. It never exits because of it. */
+/** Handles SIGHUP: the node reopens its log and reloads its certificates and users. The signal never terminates the node. */
 
 import { errorMessageOf } from '../core/errors.ts';
 import type { Observer } from '../ports/observer.ts';
@@ -8,7 +8,7 @@ export class Hangup {
   readonly #log: LogFile;
   readonly #observer: Observer;
   #reload: (() => void) | undefined;
-  /** A signal during the start may have come after the files were read. */
+  /** Set by a signal during startup. The files may already have been read by then, so they are reloaded once the node has started. */
   #isPending = false;
 
   /** Handles the signal from now on. */

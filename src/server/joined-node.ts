@@ -1,7 +1,6 @@
 /**
- * A node that joins a running cluster: it asks a member for the cluster record and the settings that all nodes
- * share, and keeps both in its data directory. So it needs no nodes file, and starts again while that member is
- * down.
+ * A node that joins a running cluster: it asks a member for the cluster record (the agreed membership) and the settings that all nodes
+ * share, and keeps both in its data directory. So it needs no nodes file, and can restart even while that member is down.
  *
  *   <data-dir>/joined.json    {"settings":{"clusterName":"shop","n":3,…},"needs_nodes_file":false,"record":{…}}
  *
@@ -61,8 +60,8 @@ export async function readJoined(dataDirectory: string): Promise<JoinedNode | un
 }
 
 /**
- * The record on the disk of a node that neither a nodes file nor a `joined.json` describes, such as a node
- * from a backup. Its shared settings have to come from a nodes file.
+ * Reads the cluster record from the disk of a node that is in no nodes file and has no `joined.json`, such as a node restored from a
+ * backup. Its shared settings have to come from a nodes file.
  */
 export async function joinedOnDisk(dataDirectory: string, id: string): Promise<JoinedNode | undefined> {
   const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
@@ -72,7 +71,7 @@ export async function joinedOnDisk(dataDirectory: string, id: string): Promise<J
   return { settings: {}, record, needsNodesFile: true, path: join(dataDirectory, clusterFilePath) };
 }
 
-/** Whether some node has served this folder. */
+/** Whether a node has ever run in this data directory. */
 export async function hasData(dataDirectory: string): Promise<boolean> {
   return (await namesInFolder(dataDirectory)).includes(nodeStatePath);
 }
@@ -141,7 +140,7 @@ function joinedIn(answer: AnswerTo<'POST /cluster/members'>, path: string): Join
   return { settings, record: parseRecord(JSON.stringify(record)), needsNodesFile, path };
 }
 
-/** Keeps the settings and the record from which a node starts until its disk has a record of its own. */
+/** Writes `joined.json`. The node starts from the cluster record in that file until it has one in `cluster.json`. */
 export async function keepJoined(
   dataDirectory: string,
   { settings, record, needsNodesFile }: Omit<JoinedNode, 'path'>,

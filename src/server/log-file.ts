@@ -1,8 +1,7 @@
 /**
  * The destination of a node's log: its standard error, with support for log rotation if that is a file.
  *
- * A process can't reopen its standard error. So it finds out at its start which file that is, and after `reopen` writes to
- * a new file of that name.
+ * A process can't reopen its standard error. So it determines the path of that file at startup, and `reopen` opens the same path again.
  */
 
 import { closeSync, fstatSync, openSync, statSync, readlinkSync, writeSync } from 'node:fs';
@@ -50,7 +49,7 @@ function pathOfStandardError(usualPath: string): string | undefined {
     if (!open.isFile()) return undefined;
     const path = process.platform === 'linux' ? readlinkSync(`/proc/self/fd/${standardError}`) : usualPath;
     const named = statSync(path, { throwIfNoEntry: false });
-    // The user of a service may have no access to the folder in which its manager has opened the file.
+    // A service manager may have opened the file in a folder that the service's user can't access.
     return named?.ino === open.ino && named.dev === open.dev ? path : undefined;
   } catch {
     return undefined;

@@ -15,7 +15,7 @@ import type { LogFields, LogLevel, Observer } from '../ports/observer.ts';
 
 export type LogFormat = 'text' | 'json';
 export const logFormats: readonly LogFormat[] = ['text', 'json'];
-/** Rising severity. */
+/** In order of increasing severity. */
 export const logLevels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
 /** Writes a line, or calls `onLost`, at once or later. Never throws. */
@@ -57,7 +57,7 @@ export function createLogObserver(options: LogObserverOptions): Observer {
   };
 }
 
-/** Writes lines to a stream; the caller handles its errors. Unread lines are kept up to a limit. */
+/** Writes lines to a stream; the caller handles its errors. If the reader is slow, lines are buffered up to a limit, and then dropped. */
 export function lineWriter(stream: Writable): WriteLine {
   return (line, onLost) => {
     if (stream.writableLength > programLimits.unreadLogBytesMax) return onLost();

@@ -1,7 +1,8 @@
 /**
- * The connections of a node to the outside: its peers, its frontends, and the ports on which both listen.
+ * Sets up a node's networking: the peer transport, the HTTP and Redis frontends, and their listening ports.
  *
- * Each incarnation of the node opens new connections and listeners, on the same addresses as the previous incarnation.
+ * A node can restart within its process. Each such incarnation opens new connections and listeners, on the same addresses as the
+ * previous incarnation.
  */
 
 import { join } from 'node:path';
@@ -144,7 +145,7 @@ export class NodePorts {
       siblings: describeSiblings(config.siblings),
       ...(this.#peerTls === undefined ? {} : { tls: this.#peerTls }),
       frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,
-      // Values may be older than the present `valueBytesMax`, and a cluster record may be larger than a small limit.
+      // Stored values may predate a reduction of `valueBytesMax`, and a cluster record may be larger than a small limit.
       laterFrameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
       silentMsMax: programLimits.peerSilenceFactor * config.timing.peerDownAfterMs,
       clock,
@@ -330,7 +331,7 @@ function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['membe
   }));
 }
 
-/** The pages of the other members, over HTTP at their addresses for clients. */
+/** Fetches the debug pages of the other members over HTTP, from their client addresses. */
 function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string): OtherMembers {
   const addressOf = (id: NodeId): Address | undefined => nodes().find((node) => node.id === id)?.address;
   const pageOf: OtherMembers['pageOf'] = async (id, path, authorization = '') => {
@@ -401,8 +402,8 @@ function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() =
 }
 
 /**
- * Loads Lua with the first client, since many nodes never have a client that could send a script. Later would
- * be too late: a lock that lasts for a second may be lost while the first script waits for Lua.
+ * Loads Lua when the first Redis client connects. Loading it at startup would be wasted on the many nodes without such clients. Loading
+ * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile.
  */
 function withLua(accept: PortProtocol['accept']): PortProtocol['accept'] {
   let isLoaded = false;

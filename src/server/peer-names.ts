@@ -1,4 +1,4 @@
-/** The names that a peer's certificate may have to authenticate that peer. */
+/** Determines which certificate names are accepted for each peer. */
 
 import type { NodeId } from '../core/config.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
@@ -8,7 +8,7 @@ import { nodesOfRecord, type FileNodes } from '../config/record-nodes.ts';
 
 /**
  * Former members count too: a removed member may come back to hand over its records, and a node of the nodes file may have to be
- * told of its removal. Without a record the file defines the members.
+ * told of its removal. Without a cluster record (the agreed membership), the nodes file defines the members.
  */
 export function peerNames(
   record: Pick<ClusterRecord, 'members' | 'removed'> | undefined,

@@ -2,8 +2,8 @@
  * `node.pid` in a data directory names the process that serves it, so that `ps`, `kill` and `down` find it.
  *
  * The node writes the file before it opens its store and removes it after a clean stop; a crash leaves it behind. The system
- * reuses pids, so the file also holds the start time of the process and its machine (boot, container). In a copy of the folder the
- * file names no process, because the process serves the original. The file is not a lock: the disk port keeps a second process out
+ * reuses pids, so the file also holds the start time of the process and its machine (boot, container). The file also identifies its
+ * folder, so that it is ignored in a copy of the data directory. The file is not a lock: the disk port keeps a second process out
  * (`ports/disk.ts`).
  *
  *   {"pid":4711,"startTime":"…","realm":"…","startMark":"","folder":"2049:131",
@@ -100,7 +100,7 @@ export async function runningProcess(
   return (await isOfCopy(written, dataDirectory)) ? undefined : written;
 }
 
-/** Whether the file came with a copy of the folder that it was written to. */
+/** Whether the pid file was written in another folder, of which `dataDirectory` is a copy. */
 async function isOfCopy({ folder }: RunningProcess, dataDirectory: string): Promise<boolean> {
   return folder !== undefined && folder !== (await folderMark(dataDirectory));
 }
@@ -136,14 +136,15 @@ async function readPidFile(dataDirectory: string, name: string): Promise<Running
 }
 
 /**
- * Whether the process started at the time of the mark. compat(0.1.0): that release wrote the time in its terminal's locale.
+ * Whether the start time of the process equals `mark`, the time in its pid file. compat(0.1.0): that release wrote the time in its
+ * terminal's locale.
  */
 async function hasStartMark(pid: number, mark: string): Promise<boolean> {
   return (await startMarkOf(pid)) === mark || (await startMarkOf(pid, {})) === mark;
 }
 
 /**
- * The start time of a process as the system prints it, where there is no `/proc` to read it from. Without this mark, `down` after
+ * The start time of a process as the system prints it, where there is no `/proc` to read it from. Without this check, `down` after
  * a reboot could kill an unrelated process. Empty on Linux, and when there is no such process.
  */
 async function startMarkOf(pid: number, words: NodeJS.ProcessEnv = plainWords): Promise<string> {

@@ -72,7 +72,7 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   readonly node: ClusterNode;
   /** The nodes that the nodes file lists, if there is one. */
   readonly listed: readonly ClusterNode[] | undefined;
-  /** The cluster record with which this node joined; undefined for founding members. */
+  /** The cluster record (membership and settings) that this node received when it joined; undefined for founding members. */
   readonly joined: ClusterRecord | undefined;
   readonly listen: Address;
   /** A separate address for peers; undefined if they use `listen` too. */
@@ -158,7 +158,8 @@ async function joinedNode(
   }
   const dataDirectory = dataDir ?? join(defaultDataRoot, id);
   const listed = file?.nodes.find((node) => node.id === id);
-  // A node that once joined keeps `--join`. After a restore it must start without it, since no member may be up.
+  // `--join` often stays on the command line after the node has joined. A node restored from a backup must start without contacting
+  // that member, since no member may be up yet.
   const isRestored = through !== undefined && !(await hasData(dataDirectory));
   const isElsewhere = file !== undefined && (listed === undefined || isRestored);
   const known =
@@ -183,7 +184,10 @@ async function joinedNode(
   });
 }
 
-/** The address after `--join` with the TLS settings of the nodes file; if it is silent, another node of that file. */
+/**
+ * The member to join through: the `--join` address with the nodes file's TLS settings or, if it does not answer, another node from that
+ * file.
+ */
 async function memberToAsk(given: Address, id: string, file: ClusterSettings | undefined): Promise<Address> {
   if (file === undefined) return given;
   const { tls } = file;
@@ -366,7 +370,7 @@ function openDoorRemarks(
   ];
 }
 
-/** Says that nodes on other machines can't reach this one. */
+/** Warns if this node advertises a loopback address although other members are on other machines. */
 function loopbackRemarks(node: ClusterNode, members: readonly ClusterNode[]): string[] {
   const placeOf = ({ peerAddress, address }: ClusterNode): Address => peerAddress ?? address;
   const elsewhere = members.find((member) => !isLoopbackName(placeOf(member).host));

@@ -31,9 +31,8 @@ import { describeEnd, WorkerSupervisor, type WorkerEnd } from './worker-supervis
 const stopBoundMs = 17_000;
 
 /**
- * Runs the workers of a node and resolves to the exit code once all have stopped. `settings` belong to the
- * first worker. If the workers cannot start, throws `CONFIG_INVALID`, `DIRECTORY_LOCKED`, `CommandFailure` or
- * `UsageFailure`.
+ * Runs the workers of a node and resolves to the exit code once all have stopped. `settings` are those of the first worker. If the
+ * workers cannot start, throws `CONFIG_INVALID`, `DIRECTORY_LOCKED`, `CommandFailure` or `UsageFailure`.
  */
 export async function serveWorkers(
   settings: ServeSettings,
@@ -113,8 +112,8 @@ function exitCodeOfEnds(ends: readonly WorkerEnd[], observer: Observer): number 
 }
 
 /**
- * The command line of this process, with the values that it chose itself, which must be the same for all
- * workers.
+ * The command line of this process, plus the values that it chose itself (worker count, free ports), because all workers must use the
+ * same values.
  */
 function commandLineOf(settings: ServeSettings): readonly string[] {
   const { sharedListen, listen, workers, standalone } = settings;

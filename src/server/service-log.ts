@@ -13,7 +13,7 @@ import { BackgroundTask } from '../replica/background-task.ts';
 import { programLimits } from '../program/program-limits.ts';
 
 export interface ServiceLogOptions {
-  /** The node that serves; undefined while its next incarnation starts. */
+  /** The running node; undefined while its next incarnation starts. */
   readonly node: () => Pick<NodeApi, 'readiness' | 'counters'> | undefined;
   readonly clock: Clock;
   readonly observer: Observer;
@@ -31,7 +31,7 @@ export class ServiceLog {
   readonly #options: ServiceLogOptions;
   readonly #task: BackgroundTask;
   readonly #startedMs: number;
-  /** The state of the node in the latest line; undefined before the first one. */
+  /** The readiness that was last logged; undefined if none has been logged yet. */
   #isReady: boolean | undefined;
   /** The times at which the node last became ready, and last ceased to be ready. */
   #readySinceMs: number | undefined;

@@ -1,5 +1,5 @@
 /**
- * The command that starts another node again. It assumes that the other node runs like this one, since the
+ * The shell command to suggest for restarting another node. It assumes that the other node is deployed like this one, since the
  * nodes of a cluster are mostly alike.
  */
 

@@ -9,9 +9,9 @@
  * The node is `serve` in a process of its own, so the node and the application do not block each other. The node exits with the
  * application, and is restarted if it exits earlier.
  *
- * All instances have the same `join`, which is their nodes file: the first is n1, the second n2 and so on. They form one cluster
- * together, whichever starts first, since all of them derive the same record from the list. An instance that is not in the list
- * joins them as a new member.
+ * All instances pass the same `join` list, which replaces the nodes file: its first address is n1, its second n2 and so on. These
+ * initial members (founders) may start in any order, since all derive the same cluster configuration from the list. An instance that is
+ * not in the list joins them as a new member.
  */
 
 import { lookup } from 'node:dns/promises';
@@ -138,7 +138,7 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
   };
 }
 
-/** The options by which `serve` finds out who this node is: one of the founders, or a member that joins them. */
+/** The `serve` options that identify this node, either as an initial member or as a new member that joins the cluster. */
 async function placeInCluster(
   dataDirectory: string,
   founders: readonly Address[],

@@ -1,6 +1,6 @@
 /**
  * The channel between a node's main process and its workers: a worker reports that it serves or why it can't, and the
- * main process asks it to stop. An application with a node inside (`start-node.ts`) is such a main process too.
+ * main process asks it to stop. An application that embeds a node (`start-node.ts`) is such a main process too.
  *
  * The channel closes when the main process is gone, even if killed, and the worker then exits too, so that no worker outlives its
  * node. A second request to stop changes nothing: terminals and service managers signal all processes of a group, and the main
@@ -17,7 +17,7 @@ import type { WorkerEvents, WorkerProcess } from './worker-supervisor.ts';
 
 /** Asks a worker to stop cleanly. */
 const stopRequest = { kind: 'stop' } as const;
-/** A message, since the signal would kill a worker that is still loading. */
+/** Sent as a message, because SIGHUP would kill a worker that is still loading. */
 const reloadRequest = { kind: 'reload' } as const;
 const servingMessage = { kind: 'serving' } as const;
 const failedKind = 'failed';

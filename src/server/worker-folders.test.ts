@@ -39,9 +39,12 @@ test('a node refuses to leave the records of a removed worker behind', async () 
   for (const hasCopies of [true, false]) {
     await assert.rejects(check(2, hasCopies), {
       code: 'CONFIG_INVALID',
-      message: /worker-3 holds the records of worker 3, and with 2 workers they would never be read/,
+      message: /worker-3 holds the records of worker 3, which would be ignored with only 2 workers/,
     });
-    await assert.rejects(check(1, hasCopies), /worker-2 holds the records of worker 2, and with one worker/);
+    await assert.rejects(
+      check(1, hasCopies),
+      /worker-2 holds the records of worker 2, which would be ignored with only one worker/,
+    );
   }
   await assert.rejects(check(4, true), /worker-10 holds/);
 });

@@ -2,9 +2,9 @@
  * The data folders of a node's workers. The first uses the node's data directory, like a node without
  * workers; each further one has a folder inside it.
  *
- *   <data-dir>/               the first worker's
- *   <data-dir>/worker-2/      the second's
- *   <data-dir>/workers.pid    names the process that started them (`pid-file.ts`)
+ *   <data-dir>/               worker 1
+ *   <data-dir>/worker-2/      worker 2
+ *   <data-dir>/workers.pid    the pid of the main process (`pid-file.ts`)
  *
  * The folders therefore show the previous number of workers. The records of a removed worker would never be read, so the node
  * refuses to start instead of losing them silently.
@@ -31,7 +31,7 @@ export interface WorkerFolders {
   readonly hasCopies: boolean;
 }
 
-/** Throws `CONFIG_INVALID` if this number of workers would leave records behind, or miss some for a while. */
+/** Throws `CONFIG_INVALID` if this number of workers would ignore a former worker's data, or make some keys temporarily unreadable. */
 export async function checkWorkerFolders(folders: WorkerFolders): Promise<void> {
   const { dataDirectory, workers, hasCopies } = folders;
   const names = await namesInFolder(dataDirectory);
@@ -64,12 +64,12 @@ export async function makeWorkerFolders(folders: WorkerFolders): Promise<void> {
 
 function leftBehind({ dataDirectory, workers, hasCopies }: WorkerFolders, worker: number): StoreError {
   const remedy = hasCopies
-    ? 'Start with the earlier number; docs/operations/deployment.md explains how to remove a worker.'
-    : 'Start with the earlier number, or with another --data-dir.';
+    ? 'Start with the previous number of workers; docs/operations/deployment.md explains how to remove a worker.'
+    : 'Start with the previous number of workers, or with another --data-dir.';
   return new StoreError(
     'CONFIG_INVALID',
     `${workerDirectory(dataDirectory, worker)} holds the records of worker ${worker}, ` +
-      `and with ${counted(workers)} they would never be read. ${remedy}`,
+      `which would be ignored with only ${counted(workers)}. ${remedy}`,
   );
 }
 

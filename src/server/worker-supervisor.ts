@@ -18,7 +18,7 @@ export interface WorkerProcess {
   readonly pid: number;
   /** Asks the worker to stop cleanly. */
   stop(): void;
-  /** Asks the worker to do what SIGHUP does. */
+  /** Asks the worker to reload, as on SIGHUP. */
   reload(): void;
   /** Kills the worker. */
   kill(): void;
@@ -35,7 +35,7 @@ export interface WorkerEnd {
   /** Null when a signal killed the worker. */
   readonly code: number | null;
   readonly signal: string | null;
-  /** Why the worker could not start, in its own words. */
+  /** Why the worker could not start, as reported by the worker. */
   readonly reason?: string | undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
  * A helper process of a test cluster. It kills the nodes after the test run, and simulates network partitions between them.
  *
- * A killed test run cannot clean up, so this process does: its channel to the run closes in every case. Nodes reach each other
+ * A killed test run cannot clean up, so this process does: its IPC channel closes however the test run ends. Nodes reach each other
  * through TCP proxies in this process, one for each direction, so that a partition needs no special rights on the machine. A cut
  * link stays silent, as in a real partition; restoring it closes its connections.
  */

@@ -51,7 +51,7 @@ export interface CreateOptions {
   readonly settings: Readonly<Record<string, unknown>>;
   /** A folder for the data; closing the cluster keeps it. */
   readonly keepIn?: string | undefined;
-  /** The nodes take the first free ports from here on for their clients. */
+  /** The nodes listen for clients on the first free ports at or above this one. */
   readonly firstPort?: number;
 }
 
@@ -272,7 +272,10 @@ async function writeConfigs(
   return local;
 }
 
-/** The process of the keeper, which answers one message at a time. */
+/**
+ * A handle to the keeper (`keeper.ts`), the helper process that proxies peer connections and cleans up. It answers one message at a
+ * time.
+ */
 class Keeper {
   readonly #child: ChildProcess;
   #answered: Promise<unknown> = Promise.resolve();

@@ -93,7 +93,7 @@ export class ThrowawayCluster {
     return dataDirectoryOf(this.local, this.node(id));
   }
 
-  /** Starts all nodes, or these, and waits until they answer. */
+  /** Starts the given nodes (default: all), and waits until they answer. */
   async start(...ids: readonly string[]): Promise<void> {
     const nodes = ids.length === 0 ? startedNodes(this.local.settings) : ids.map((id) => this.node(id));
     await bringUp(this.local, nodes, defaultStartWaitMs);

@@ -120,8 +120,8 @@ async function keysFrom(client: RetryingClient, prefix: string, cursor: string):
 const triesMax = 5;
 
 /**
- * Writes the line of a key, or the lines of a large collection; false if the key has disappeared since its page was read. If a
- * version disappears halfway, it starts again with another version, whose lines replace the earlier ones in an import.
+ * Writes the line of a key, or the lines of a large collection; false if the key has disappeared since its page was read. If the key
+ * changes between two parts, this starts again with the new version, whose lines replace the earlier ones in an import.
  */
 async function writeKey(
   client: RetryingClient,

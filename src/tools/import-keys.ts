@@ -22,7 +22,10 @@ import type { WrittenLine } from './written-lines.ts';
 
 const batchEntriesMax = 1_000;
 const batchBytesMax = 16 * 1024 * 1024;
-/** An export has all parts of a collection among the keys of one page, which are at most 1,000. */
+/**
+ * How many collections to remember in `#begun`. An export interleaves a collection's parts only with the keys of one page, at most
+ * 1,000.
+ */
 const begunMax = 10_000;
 
 /** A key, a part of a large collection, or a command. */
@@ -187,7 +190,7 @@ class ImportRun {
     const written = await this.#writeVersion(write, name);
     if (first > 0) {
       if (written !== 'newer' || !this.#begun.has(name)) return;
-      // The later parts of this key lose too, and one message is enough.
+      // The later parts of this key will also lose to the newer version; report that only once.
       this.#begun.delete(name);
       throw new KeyRefused(changedMeanwhile);
     }

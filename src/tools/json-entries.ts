@@ -12,7 +12,7 @@ const openObject = /^\s*\{\s*$/;
 const lastComma = /,\s*$/;
 const firstBracket = /^\s*\[\s*(?=\{)/;
 const lastBracket = /(?<=\})\s*\]\s*$/;
-/** Longest line that can be a bracket with some space around it. */
+/** Longer lines are not checked for being a lone bracket with whitespace around it. */
 const bracketBytesMax = 256;
 
 interface OpenEntry {

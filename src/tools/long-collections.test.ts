@@ -181,7 +181,7 @@ test('an import stops writing a collection that clients have changed, and report
   };
   const { counts } = await imported(target, ofList);
   assert.equal(counts.refused, 1);
-  assert.match(faults[0] ?? '', /clients have changed it/);
+  assert.match(faults[0] ?? '', /a client modified this collection/);
   assert.deepEqual(await held(target, new List([])), ['of a client']);
 });
 

@@ -13,7 +13,7 @@ export class LongTask {
   isInterrupted = false;
   #shownAtMs = performance.now();
   #shown = '';
-  /** The share of the work at some time, from which the time left follows. */
+  /** The progress and the time at the start of the current phase, used to estimate the remaining time. */
   #begun = { share: 0, atMs: performance.now() };
 
   /** Prints a progress line at a limited rate. `share` is the part that is done, from 0 to 1. */

@@ -1,4 +1,4 @@
-/** Keys that a cluster has not taken: all are counted, and the first are named with the reason. */
+/** Collects the keys that a cluster rejected. All are counted, and the first `namedMax` are listed with the reason. */
 
 import { keyNameOf } from '../frontends/values/json-key.ts';
 
@@ -13,7 +13,7 @@ export class RefusedKeys {
     return this.#count;
   }
 
-  /** A line for each key, as far as they are named. */
+  /** One line per listed key, followed by the number of unlisted keys, if any. */
   get lines(): readonly string[] {
     const others = this.#count - this.#named.length;
     return others === 0 ? this.#named : [...this.#named, `… and ${others} others`];

@@ -1,4 +1,4 @@
-/** Reads streams as HTTP shows them and exports keep them (`StreamJson`). */
+/** Parses Redis streams from the JSON form that the HTTP API and export files use (`StreamJson`). */
 
 import * as z from 'zod';
 
@@ -69,7 +69,7 @@ export function streamOfJson(json: unknown): Stream | undefined {
   return stream.safeParse(json).data;
 }
 
-/** The bytes of a field, member or item, one character each; undefined if it is not text. */
+/** Decodes a field, member or item to a string with one character per byte; undefined unless `text` is a well-formed string. */
 export function binaryOf(text: unknown): BinaryText | undefined {
   if (typeof text !== 'string' || !text.isWellFormed()) return undefined;
   if (!text.startsWith(base64Prefix)) return Buffer.from(text).toString('latin1');

@@ -22,9 +22,9 @@ export interface KeyVersion {
   readonly contentType?: string;
   /** Wall milliseconds by the clock of the cluster; 0 for never. */
   readonly expiresAtMs?: number;
-  /** The tag under which it was written. Without a tag it replaces the stored value. */
+  /** The original version id (ETag). If it is undefined, the write replaces the stored value unconditionally. */
   readonly version?: string | undefined;
-  /** The context of a write to a key that keeps siblings; any other key refuses it. An empty one replaces nothing. */
+  /** The causal context, for a key that keeps siblings; other keys reject it. With an empty context, no sibling is replaced. */
   readonly context?: string;
   /** The value is a part of a collection, which starts after this many elements. */
   readonly first?: number | undefined;
@@ -106,9 +106,9 @@ export async function writeParts(
   return written ?? 'newer';
 }
 
-/** Why the rest of a collection is left out. */
+/** The error message for a collection that a client modified between two parts of its import. */
 export const changedMeanwhile =
-  'clients have changed it since its first part was written, so the rest is missing: import it again with --overwrite';
+  'a client modified this collection during the import, so its remaining elements were skipped: import it again with --overwrite';
 
 /** `there`: the key has this part already. */
 async function addPart(
@@ -137,8 +137,8 @@ async function addPart(
 async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Written> {
   const { key, value, contentType = '', expiresAtMs = 0, version, context } = write;
   if (version === undefined && value !== undefined && contentType === siblingsType) {
-    // Without its version each sibling is a write of its own. A key without siblings would keep only the last write, so the empty
-    // context makes it refuse them.
+    // Without a version id, each sibling is written separately. A key that keeps no siblings would retain only the last write, so an
+    // empty causal context is sent, which such a key rejects.
     const siblings = decodeSiblings(value)?.siblings ?? [];
     const beside = siblings.length > 1 ? { context: '' } : {};
     const written: Written[] = [];

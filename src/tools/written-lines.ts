@@ -1,6 +1,6 @@
 /**
- * The lines of a text file, as programs and people write one: in UTF-8 or UTF-16, with or without a byte-order mark, with any line
- * ends, compressed by gzip or not. Empty lines are skipped, but counted.
+ * Reads the lines of a text file in UTF-8 or UTF-16, with or without a byte-order mark or gzip compression, and with any line endings.
+ * Empty lines are skipped, but counted.
  */
 
 import { pipeline, Readable } from 'node:stream';
@@ -25,7 +25,7 @@ export type Chunks = AsyncIterable<Buffer>;
 const lineFeed = 0x0a;
 const carriageReturn = 0x0d;
 
-/** Throws `CommandFailure` for a line over the limit, as soon as that is read, and for a broken file. */
+/** Throws `CommandFailure` for a line over the limit, as soon as the limit is exceeded, and for a broken file. */
 export async function* writtenLines(source: Chunks, lineBytesMax: number): AsyncGenerator<WrittenLine> {
   let number = 1;
   let parts: Buffer[] = [];
@@ -87,7 +87,7 @@ function* lineEnds(chunk: Buffer, from: number): Generator<number> {
 export async function unzipped(source: Chunks): Promise<Chunks> {
   const { start, all } = await peeked(source);
   if (start[0] !== 0x1f || start[1] !== 0x8b) return all;
-  // The reader of the result gets the errors.
+  // Errors reach the caller when it iterates over the result.
   return decompressed(pipeline(Readable.from(all), createGunzip(), () => undefined));
 }
 
@@ -122,7 +122,7 @@ async function* asUtf8(source: Chunks): AsyncGenerator<Buffer> {
   }
 }
 
-/** The first three bytes, or fewer at the end, and the whole input including them. */
+/** Peeks at the input: `start` is its first three bytes (fewer if it is shorter), and `all` still yields every byte. */
 export async function peeked(source: Chunks): Promise<{ readonly start: Buffer; readonly all: Chunks }> {
   const chunks = source[Symbol.asyncIterator]();
   const read: Buffer[] = [];

@@ -155,7 +155,7 @@ test('when the parent process is killed the workers exit, and the next start has
 
 test('another number of workers is refused while each key is on one of them', async () => {
   const refusals: readonly (readonly [workers: string, message: RegExp])[] = [
-    ['1', /worker-2 holds the records of worker 2, and with one worker they would never be read/],
+    ['1', /worker-2 holds the records of worker 2, which would be ignored with only one worker/],
     ['3', /was made with 2 workers, not 3; where each key has one copy/],
   ];
   for (const [workers, message] of refusals) {

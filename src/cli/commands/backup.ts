@@ -67,7 +67,7 @@ async function backup(given: string, options: BackupOptions): Promise<void> {
   try {
     await withRetries(() => attempt(folder, options), options);
   } catch (error) {
-    // A folder that another backup has taken is not empty, and stays.
+    // If another backup has claimed this folder, it is not empty, so `rmdir` leaves it alone.
     if (keep !== undefined) await rmdir(folder).catch(() => undefined);
     throw error;
   }
@@ -121,7 +121,8 @@ async function attempt(folder: string, options: BackupOptions): Promise<void> {
   const others = missing.length === 0 ? 'the whole cluster' : `${only}, without ${missing.join(', ')}`;
   say(`${folder} is a backup of ${others}.`);
   if (missing.length > 0 && isOne) return;
-  // The alert takes the newest time of all nodes, so a node that is unreachable or runs an earlier release does no harm.
+  // Tell the nodes that the backup is done. The backup-age alert uses the newest time of all nodes, so it does no harm if a node is
+  // unreachable or runs an earlier release.
   const done = {
     method: 'POST',
     path: '/debug/backup/done',

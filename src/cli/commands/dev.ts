@@ -34,7 +34,7 @@ async function dev({ nodes, keep }: DevOptions): Promise<void> {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => asked.resolve());
   const keepIn = keep === undefined ? undefined : resolve(keep);
   if (keepIn !== undefined) await mkdir(keepIn, { recursive: true });
-  // People and test suites want to empty the store between two attempts.
+  // Allow `FLUSHALL`, because developers and test suites want to empty the store between runs.
   const settings = { redisFlush: true, groups: ['{}', 'bull:'] };
   // The nodes are separate processes, so only this timer keeps the command alive.
   const awake = setInterval(() => undefined, 60_000);

@@ -24,7 +24,7 @@ import { remark, say } from '../../program/terminal.ts';
 
 /** A clean stop drains requests and writes a checkpoint: seconds, even with millions of keys. */
 const defaultStopWaitMs = 20_000;
-/** A node on a busy machine is slow, not down. */
+/** Generous, so that a slow node on a busy machine is not mistaken for a stopped one. */
 const answerTimeoutMs = 5_000;
 
 interface DownOptions extends ClusterLocation {

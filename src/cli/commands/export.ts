@@ -102,7 +102,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
 async function openOutput(file: string, isOld: boolean): Promise<Writable> {
   try {
     const output = (await open(file, isOld ? 'a' : 'wx')).createWriteStream({ flush: true });
-    // The write that fails reports it.
+    // Errors are reported through the callback of the failed write.
     return output.on('error', () => undefined);
   } catch (error) {
     if (errnoOf(error) !== 'EEXIST') throw error;

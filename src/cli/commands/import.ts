@@ -1,6 +1,6 @@
 /**
- * `mini-dynamo import [file]`: writes the keys of an export, of any file with such lines, or of a Redis server: its
- * snapshot (`dump.rdb`), its append-only file or folder, or commands as `redis-cli --pipe` takes them.
+ * `mini-dynamo import [file]`: imports keys from JSON Lines in the format of `export`, or from Redis data: a snapshot (`dump.rdb`), an
+ * append-only file or folder, or commands in the format of `redis-cli --pipe`.
  */
 
 import { createReadStream, fstatSync } from 'node:fs';
@@ -128,7 +128,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
 interface Input {
   /** 0 where the length is unknown. */
   readonly bytes: number;
-  /** Reads from the beginning; the standard input only once. */
+  /** Each call reads from the beginning. The standard input can be read only once. */
   readonly chunks: () => Chunks;
 }
 

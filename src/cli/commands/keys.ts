@@ -71,7 +71,7 @@ async function valueOf(value: string | undefined, file: string | undefined): Pro
     });
   }
   if (process.stdin.isTTY) throw new UsageFailure('Give a value, --file, or pipe one in.');
-  // Node reads nothing from a folder, and the command would store an empty value.
+  // If the standard input is a directory, Node.js reads it as empty, and the command would store an empty value.
   if (fstatSync(process.stdin.fd).isDirectory()) throw new UsageFailure('The standard input is a folder.');
   return buffer(process.stdin);
 }

@@ -81,7 +81,7 @@ export const applyCommand = withExamples(
 async function apply(version: number, options: ApplyOptions): Promise<void> {
   const member = await findMember(options);
   const plan = await member.ask('GET /cluster/plan');
-  // The members refuse an old plan themselves.
+  // An outdated version needs no check here, because the cluster rejects it.
   if (plan.version === version && !plan.changing) say(`${planSentence(plan)}.`);
   const startedMs = performance.now();
   process.once('SIGINT', () => {
@@ -240,7 +240,7 @@ async function upgrade(options: InspectOptions): Promise<void> {
   say(`The cluster has compatibility level ${level}. Every member must run a version that supports it.`);
 }
 
-/** Shows what would move, and how to begin it. */
+/** Shows which data the plan would move, and the command that applies it. */
 async function showPlan(member: AnyMember, options: InspectOptions): Promise<void> {
   const plan = await member.ask('GET /cluster/plan');
   if (plan.changing) {

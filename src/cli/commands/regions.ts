@@ -69,7 +69,7 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
     boundMs: settleMsMax,
     everyMs: 200,
   });
-  // Ask only now, since the offers of the regions change until they have settled.
+  // Ask only now, because each cluster's description of itself (`offer`) can change until the cluster has settled.
   const [ours, theirs] = [await member.ask('GET /cluster/regions'), await there.ask('GET /cluster/regions')];
   const home = here ?? ours.here;
   if (home === null) throw new UsageFailure('Give this region a name too: --here <name>.');

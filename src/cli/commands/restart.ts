@@ -110,7 +110,7 @@ class RollingRestart {
     }
   }
 
-  /** Puts nodes that are down first, because the cluster can spare no other node until they are back. */
+  /** Puts nodes that are down first, because no other node is safe to stop until they are back. */
   async #downFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
     const running = await Promise.all(nodes.map((node) => mainProcessOf(this.#cluster, node)));
     const isDown = (_: ClusterNode, index: number): boolean => running[index] === undefined;

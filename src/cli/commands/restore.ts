@@ -195,7 +195,7 @@ function refuseIncomplete(manifest: BackupManifest, { partial }: RestoreOptions)
   throw new CommandFailure(`${lack} Add --partial to restore it anyway; the missing nodes then start empty.`);
 }
 
-/** Why the stores of a backup don't fit a nodes file; undefined if they do. */
+/** Explains why a backup is incompatible with a nodes file; undefined if it is compatible. */
 function misfitOf({ record, replicas }: BackupManifest, settings: ClusterSettings): string | undefined {
   const membersOf = (members: readonly { readonly id: string }[]): string =>
     members

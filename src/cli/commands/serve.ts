@@ -157,7 +157,7 @@ async function serveHere(options: ServeOptions): Promise<void> {
   }
   const { dataDirectory, config } = settings;
   await checkWorkerFolders({ dataDirectory, workers: 1, hasCopies: config.quorum.n > 1 });
-  // A node with a single worker is embedded in an application (`start-node.ts`).
+  // A process started with `--worker` for a node of only one worker is embedded in an application (`start-node.ts`).
   if (isWorker) return await serveAsWorker(settings, own);
   await untilStopped(settings, own, askedBySignal());
   // Keep-alive timers and the like must not delay the exit.
@@ -310,7 +310,7 @@ function whatToTry({ config, dataDirectory, standalone, workers }: ServeSettings
   say(`  ${printedCommand('status', ...where)}`);
 }
 
-/** Exits because its store can no longer be trusted with writes. Waiting clients still get an answer. */
+/** Exits because the node's store can no longer be trusted with writes. Waiting clients still get an answer. */
 async function endWithFailure(
   reason: string,
   running: RunningNode | undefined,

@@ -91,7 +91,7 @@ export function literalWarnings(prefixes: readonly string[]): readonly string[] 
   });
 }
 
-/** Reads `cache:=2GB,page:=500MB`, or an object as it stands in a nodes file. */
+/** Reads `cache:=2GB,page:=500MB`, or a JSON object as in a nodes file. */
 function parseSizes(text: string): Readonly<Record<string, unknown>> {
   return parsePairs(
     text,
@@ -113,7 +113,7 @@ function parsePairs(text: string, complain: (entry: string) => string): Readonly
     try {
       return JSON.parse(withAmbiguousNumbersQuoted(trimmed)) as Readonly<Record<string, unknown>>;
     } catch {
-      // The end of this function refuses it like any other text.
+      // Not JSON: fall through, and parse it as prefix=value pairs.
     }
   }
   return Object.fromEntries(
@@ -139,7 +139,7 @@ function beginningIn(entry: string): string {
   return entry.trim().replace(/\*$/, '');
 }
 
-/** Reads `cart/,notes/`, or a list as it stands in a nodes file. */
+/** Reads `cart/,notes/`, or a JSON list as in a nodes file. */
 function parseList(text: string): readonly unknown[] {
   const trimmed = text.trim();
   if (!trimmed.startsWith('[')) {

@@ -1,8 +1,8 @@
 /**
  * `mini-dynamo simulate`: runs the store's own code under simulated failures, seed by seed, on all cores.
  *
- * It stops at the lowest seed that violates a guarantee, and prints the story of the key and commands to run the seed again.
- * Progress goes to standard error, the verdict and scenarios to standard output.
+ * It stops at the lowest seed that violates a guarantee, and prints a readable log (the "story") of the affected key, and commands to
+ * run the seed again. Progress goes to standard error, the verdict and scenarios to standard output.
  */
 
 import { Command } from 'commander';

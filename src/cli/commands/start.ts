@@ -85,7 +85,7 @@ async function waitUntilSeen(cluster: LocalCluster): Promise<void> {
   (await waitUntilConnected(running, readyWaitMs)).forEach(remark);
 }
 
-/** Adds removed members that are asked for: they may come back to hand over records that only they have. */
+/** Adds any removed members that `ids` names: they may come back to hand over records that only they have. */
 function withRemoved(cluster: LocalCluster, ids: readonly string[]): LocalCluster {
   const { settings, file, record } = cluster;
   const isAsked = ({ id, node = id }: ClusterMember): boolean =>
@@ -94,7 +94,7 @@ function withRemoved(cluster: LocalCluster, ids: readonly string[]): LocalCluste
   return { ...cluster, settings: { ...settings, nodes: [...settings.nodes, ...nodes] } };
 }
 
-/** A node that is in no list may be new, and then has to join. */
+/** Rejects an id that is neither a member nor in the nodes file, and suggests `--join`. */
 function refuseNewNodes({ settings, file, options }: LocalCluster, ids: readonly string[]): void {
   const known = new Set<string>([...settings.nodes, ...file.nodes].map((node) => node.id));
   const id = ids.find((each) => !known.has(each));

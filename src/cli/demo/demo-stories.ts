@@ -1,7 +1,7 @@
 /**
- * The failure stories of `mini-dynamo demo`, on real processes that are really killed.
+ * The failure scenarios ("stories") of `mini-dynamo demo`. They run against real node processes, which they kill and restart.
  *
- * Each story is a list of steps. A step checks the claim of its sentence before it prints the ✔. It waits for a condition, with a
+ * Each story is a list of steps. A step verifies its description before it prints the ✔. It waits for a condition, with a
  * timeout, and never for a fixed time.
  */
 
@@ -18,7 +18,7 @@ const keptKeys = 100;
 
 export interface Story {
   readonly title: string;
-  /** False for a cluster that keeps no hints. */
+  /** False if the story needs a cluster with hinted handoff turned off. */
   readonly hints?: false;
   /** Stops at the first step that fails and resolves to false. */
   readonly tell: (cluster: ThrowawayCluster, steps: Steps) => Promise<boolean>;

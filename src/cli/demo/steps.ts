@@ -1,9 +1,9 @@
-/** The steps that `smoke` and `demo` run. Each prints its sentence with ✔ or ✘. */
+/** The steps that `smoke` and `demo` run. Each step checks a claim, and prints it with ✔ or ✘. */
 
 import { errorMessageOf } from '../../core/errors.ts';
 import { say } from '../../program/terminal.ts';
 
-/** A step whose sentence turned out wrong; the message is the reason. */
+/** Thrown when the claim of a step is false; the message is the reason. */
 class StepFailure extends Error {
   constructor(reason: string) {
     super(reason);

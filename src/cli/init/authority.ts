@@ -1,6 +1,6 @@
 /**
- * A certificate authority for one cluster. The program `openssl` (1.1.1 or later, or LibreSSL) signs; its configuration is
- * given in full, so the defaults of the machine don't matter.
+ * A certificate authority for one cluster. The program `openssl` (1.1.1 or later, or LibreSSL) does the signing. It gets a complete
+ * configuration, so the machine's defaults don't matter.
  */
 
 import { execFile } from 'node:child_process';

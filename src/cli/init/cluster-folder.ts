@@ -1,10 +1,10 @@
 /**
  * The folder that `init` writes. Files are only ever created: a renewal moves the former certificates aside.
  *
- *   ca.key                           the authority's key, which is in no machine's folder
+ *   ca.key                           the CA's private key, which is in no machine's folder
  *   ca.crt, nodes.json, users.json   for commands that run in this folder, and for machines that are added
  *   admin.env, app.token, monitor.token
- *   <machine>/                       all that this machine needs, with install.sh
+ *   <machine>/                       everything that this machine needs, with install.sh
  *   retired.<time>/                  certificates and keys from before a renewal
  */
 
@@ -26,7 +26,7 @@ import { reasonOf } from '../../program/system-error.ts';
 import { createAuthority, issueCertificate, namesIn, type KeyPair } from './authority.ts';
 import type { Machine } from './machines.ts';
 
-/** Texts by their paths in a folder. */
+/** File contents, keyed by their paths relative to the folder. */
 type Files = Readonly<Record<string, string>>;
 
 /** The files of which each machine gets a copy. */
@@ -37,7 +37,7 @@ const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
 const partitionsMin = 256;
 const partitionsOfMachine = 32;
 
-/** Writes the folder of a new cluster. `hosts` are further names for all certificates. */
+/** Writes the folder of a new cluster. `hosts` are extra subject alternative names for every certificate. */
 export async function createCluster(
   folder: string,
   {
@@ -112,7 +112,10 @@ export async function addMachines(
   await create(folder, files);
 }
 
-/** Gives these machines, or all, new keys and certificates with their former names. Resolves to the machines. */
+/**
+ * Issues new keys and certificates for the named machines (default: all), keeping their subject alternative names. Resolves to the
+ * machines.
+ */
 export async function renewCertificates(
   folder: string,
   names: readonly string[],
@@ -229,8 +232,8 @@ function isKnown({ name, address }: Machine, listed: readonly Machine[]): boolea
   if (known === undefined || formatAddress(known.address) === formatAddress(address))
     return known !== undefined;
   throw new UsageFailure(
-    `${name} is at ${formatAddress(known.address)} for the other machines. Give a machine with another address a new name, ` +
-      'and let it replace the old machine.',
+    `The other machines know ${name} as ${formatAddress(known.address)}. To use another address, add the machine under a new name ` +
+      `and let it replace ${name}.`,
   );
 }
 
@@ -239,7 +242,7 @@ async function machinesIn(folder: string): Promise<readonly string[]> {
   return (await readdir(folder)).filter((name) => existsSync(join(folder, name, `${name}.crt`))).toSorted();
 }
 
-/** The further names that all machines were given, such as that of a load balancer. */
+/** The subject alternative names that all machines' certificates share, such as that of a load balancer. */
 async function commonNames(folder: string, machines: readonly string[]): Promise<readonly string[]> {
   const names = await Promise.all(
     machines.map(async (name) => namesIn(await read(folder, `${name}/${name}.crt`))),
@@ -262,7 +265,7 @@ async function readAuthority(folder: string): Promise<KeyPair> {
 
 async function read(folder: string, path: string): Promise<string> {
   try {
-    // Git and editors on Windows change line ends, which a shell would take for part of a command.
+    // Git and editors on Windows change line ends, and a shell would treat the carriage return as part of a command.
     return (await readFile(join(folder, path), 'utf8')).replaceAll('\r\n', '\n');
   } catch (error) {
     throw new UsageFailure(`${join(folder, path)} cannot be read: ${reasonOf(error)}`);

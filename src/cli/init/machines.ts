@@ -1,4 +1,4 @@
-/** Machines as they are typed after `init`: `store-1=10.0.0.1`, `store-1=db.example.org:7000`, or a host name alone. */
+/** Parses the machine arguments of `init`: `store-1=10.0.0.1`, `store-1=db.example.org:7000`, or a host name alone. */
 
 import { isIP } from 'node:net';
 
@@ -6,7 +6,7 @@ import { parseAddress, type Address } from '../../program/address.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 
 const defaultPort = 9001;
-/** Names become folders, file names and arguments of the unit, so they have nothing that needs quoting. */
+/** Names become folders, file names and arguments in the systemd unit, so characters that need quoting are not allowed. */
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$/;
 const hostPattern = /^[a-z0-9_:][a-z0-9._:-]*$/;
 
@@ -29,7 +29,7 @@ export function parseMachines(words: readonly string[]): readonly Machine[] {
   return machines;
 }
 
-/** Parses a further name for certificates: a host name or an IP address. Throws `UsageFailure`. */
+/** Parses an extra subject alternative name for certificates: a host name or an IP address. Throws `UsageFailure`. */
 export function parseHost(text: string): string {
   const parsed = parseAddress(`${isIP(text) === 6 ? `[${text}]` : text}:${defaultPort}`);
   if (parsed.ok && hostPattern.test(parsed.address.host)) return parsed.address.host;

@@ -18,7 +18,7 @@ export class AnyMember {
   /** The member that answered last comes first. */
   #addresses: readonly Address[];
 
-  /** `first` are addresses to begin with. */
+  /** `first` are the addresses to try until the member list is known. */
   constructor(first: readonly Address[], file: FileNodes) {
     this.#addresses = first;
     this.#file = file;

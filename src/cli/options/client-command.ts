@@ -69,7 +69,7 @@ export async function chooseNode(options: ClientOptions): Promise<Address> {
   );
 }
 
-/** Another command for the same cluster, to be pasted into this terminal. */
+/** Formats a command line to suggest to the user, with the options that select the same cluster. */
 export function sameCluster(
   { config, dataDir, node, addr }: Pick<ClientOptions, 'config' | 'node' | 'addr'> & { dataDir?: string },
   ...words: readonly string[]
@@ -90,7 +90,7 @@ export interface KeyReply {
 }
 
 /**
- * Sends a request for a key. Returns the answer to a success or a missing key; throws `CommandFailure`
+ * Sends a request for a key. Returns the reply if the request succeeded or a GET found no key; throws `CommandFailure`
  * otherwise.
  */
 export async function sendKeyRequest(

@@ -65,7 +65,7 @@ export function parseInteger(min: number, max: number): (text: string) => number
   };
 }
 
-/** Parses text that a header of a request carries. */
+/** Validates text that is sent in an HTTP header. */
 export function parseHeaderText(text: string): string {
   if (/^[ -~]*$/.test(text)) return text;
   throw new InvalidArgumentError('It must be printable ASCII.');
@@ -79,7 +79,7 @@ export function parseWeight(text: string): number {
   return value;
 }
 
-/** Scripts print fractions with three digits, so an option that takes fractions can't refuse `2.000`. */
+/** Warns that `2.000` is read as 2, not 2000. It can't be rejected, because scripts often print numbers with three decimals. */
 function warnOfFraction(text: string, max: number): void {
   const warning = fractionWarning(text, max);
   if (warning !== undefined) remark(`Warning: ${warning}.`);

@@ -42,7 +42,7 @@ async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
   const { AnyMember } = await import('./any-member.ts');
   const { firstAnswering } = await import('../../program/api-client/node-choice.ts');
   const addresses = settings.nodes.map(({ address }) => address);
-  // A dead machine is silent, and each request to it would take its whole timeout.
+  // Probe first, because every request to a dead machine would wait for the full timeout.
   const probed = addresses.length > 1 ? await firstAnswering(addresses) : undefined;
   const first = probed?.kind === 'found' ? [probed.address] : [];
   return new AnyMember([...new Set([...first, ...addresses])], settings);

@@ -1,4 +1,4 @@
-/** The texts of `members`, `plan` and `apply`. */
+/** Formats the output of the commands `members`, `plan` and `apply`. */
 
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { namedPartitions } from '../../core/ring/cluster-record.ts';
@@ -36,7 +36,7 @@ export function levelText({ level, members }: ClusterPage): string {
     : `The cluster has compatibility level ${level}. Level ${latest} needs an upgrade of ${behind.join(', ')}.`;
 }
 
-/** The id of the cluster, or what it waits for; undefined at a compatibility level without ids. */
+/** Shows the cluster id, or why none is assigned yet; undefined at a compatibility level that has no cluster ids. */
 export function clusterIdText({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
   if (clusterId !== null) return `The cluster id is ${clusterId}.`;
   if (level < levelFor.clusterIds) return undefined;

@@ -1,4 +1,4 @@
-/** The text of `regions`. */
+/** Formats the output of the `regions` command. */
 
 import { durationText, formatDuration } from '../../core/duration-text.ts';
 import { formatTable } from '../../program/terminal.ts';

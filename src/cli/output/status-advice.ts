@@ -1,6 +1,6 @@
 /**
- * What `status` advises below its remarks: for each cause that blocks the tombstone floor, a restart or a quorum, the action that
- * removes it. Advice follows from the fields of the debug pages, never from the wording of their messages.
+ * The "What to do" section of `status`: an action for each problem that blocks a quorum, a safe restart, or the tombstone floor (the GC
+ * watermark). The advice is derived from the fields of the debug pages, never from the wording of their messages.
  */
 
 import { certificateRemarks, type AntiEntropyPage } from '../../frontends/http/monitoring/status-summary.ts';
@@ -27,7 +27,7 @@ export interface MemberState {
   readonly spare?: SpareAnswer | undefined;
 }
 
-/** Prints a command for the same cluster. */
+/** Formats a command line for the same cluster. */
 type Command = (...words: readonly string[]) => string;
 
 /** A sentence for each action, the most urgent first. */

@@ -1,6 +1,6 @@
 /**
- * A scenario file holds the seed and the plan of one simulated run as JSON. People can keep it, change it and
- * run it again, even if later versions draw other plans from the same seed.
+ * A scenario file holds the seed and the plan (cluster, workload and faults) of one simulated run as JSON. People can keep it, change
+ * it and run it again, even if later versions generate a different plan from the same seed.
  *
  * The check is as strict as that of `nodes.json`, because a misspelt fault would silently never happen.
  * Fields that the oldest files lack are optional; missing kinds of faults are off.
@@ -64,7 +64,7 @@ const durabilitySchema = z.discriminatedUnion(
 const scenarioNames = scenarios.map(({ name }) => name).toSorted();
 
 const planSchema = object({
-  // The oldest files know only this scenario and do not name it.
+  // The oldest files lack this field, because only the default scenario existed.
   scenario: z
     .enum(scenarioNames, { error: `must be one of ${scenarioNames.join(', ')}` })
     .default('durable-writes'),
@@ -92,7 +92,7 @@ const planSchema = object({
     floorLagMs: integer(1, 24 * hourMs).default(defaultTiming.floorLagMs),
     awaitRemovedMs: integer(1, 24 * hourMs).default(defaultTiming.awaitRemovedMs),
   }),
-  // Files without this field keep hints.
+  // In files without this field, hinted handoff is on.
   hintedHandoff: z.boolean({ error: 'must be true or false' }).default(true),
   workload: object({
     clients: count,

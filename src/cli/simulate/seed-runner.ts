@@ -16,7 +16,7 @@ import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 export interface SeedTask {
   readonly from: number;
   readonly count: number;
-  /** Replaces the plan that each seed draws. */
+  /** Overrides the fault plan that would be generated from each seed. */
   readonly plan: SwarmPlan | undefined;
   /** Runs every seed divisible by this number twice and compares the traces; 0 for none. */
   readonly twiceOneIn: number;
@@ -38,7 +38,7 @@ export type SeedMessage =
   | { readonly kind: 'judged'; readonly report: SeedReport }
   | { readonly kind: 'done' };
 
-/** The slowest seeds take some CPU-seconds, so a run that takes this long hangs, however busy the cores are. */
+/** The slowest seeds take a few seconds of CPU time, so a run that takes this long has hung, even on a busy machine. */
 const seedTimeoutMs = 600_000;
 
 // A `.ts` file in a checkout, a `.js` file in the package.
@@ -53,8 +53,8 @@ export class SeedRunner {
   }
 
   /**
-   * Judges a block and resolves when all its seeds are reported. Takes one block at a time. If the thread exits early, the rest of
-   * the block is skipped.
+   * Runs and checks a block of seeds, and resolves when all its seeds are reported. Takes one block at a time. If the thread exits
+   * early, the rest of the block is skipped.
    */
   run(task: SeedTask, onReport: (report: SeedReport) => void): Promise<void> {
     const worker = (this.#worker ??= new Worker(workerFile));

@@ -1,7 +1,7 @@
 /**
  * Runs and checks seeds on all cores: threads take blocks of seeds, and their reports are added up.
  *
- * The result does not depend on the number of threads. After a failure every lower seed is still judged, so that the lowest
+ * The result does not depend on the number of threads. After a failure every lower seed is still checked, so that the lowest
  * failing seed is reported, and the digest covers all traces in the order of their seeds.
  */
 
@@ -23,7 +23,7 @@ export interface SweepOptions {
   /** Counters that must become nonzero: more seeds run until they all are, or until 400 seeds have run. */
   readonly until?: readonly string[];
   readonly onProgress?: (totals: SweepTotals) => void;
-  /** Creates the judge of a block; a thread by default. */
+  /** Creates a runner, which runs and checks blocks of seeds; a worker thread by default. */
   readonly newRunner?: () => Pick<SeedRunner, 'run' | 'stop'>;
 }
 
@@ -43,14 +43,14 @@ export interface SweepResult {
   /** The lowest seed that violated a guarantee. */
   readonly failure: SeedReport | undefined;
   /**
-   * 16 hexadecimal digits over the traces of all seeds: the same on every machine and any number of threads.
+   * A hash (16 hex digits) of the traces of all seeds: the same on every machine and with any number of threads.
    */
   readonly digest: string;
 }
 
 /**
- * Large enough that messages hardly cost time. A short sweep takes smaller blocks, so that every thread gets
- * some.
+ * Seeds per block: enough to make the cost of messages between threads negligible. A short sweep takes smaller blocks, so that every
+ * thread gets some.
  */
 const blockSeedsMax = 8;
 const untilSeedsMax = 400;

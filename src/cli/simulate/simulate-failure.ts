@@ -1,6 +1,6 @@
 /**
- * Describes a seed that violated a guarantee. The seed runs again with a narrator; one seed always gives the same history, so the
- * story is that of the failure.
+ * Describes a seed that violated a guarantee. The seed is run again with a `Narrator`, which logs events in readable form (the
+ * "story"). Runs are deterministic, so this log shows the same failure.
  */
 
 import { inMacrotask } from '../../sim/kernel/drain.ts';
@@ -16,7 +16,7 @@ const storyLines = 150;
 /** The seed, its first violation, the story of the key, and commands to run the seed again. */
 export async function describeFailure(parameters: {
   readonly failure: SeedReport;
-  /** Replaces the plan that the seed draws. */
+  /** Overrides the fault plan that would be generated from the seed. */
   readonly plan: SwarmPlan | undefined;
   readonly options: { readonly key?: string; readonly scenario?: string };
 }): Promise<string> {

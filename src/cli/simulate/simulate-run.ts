@@ -20,7 +20,7 @@ import { remark, say } from '../../program/terminal.ts';
 
 /** One seed in twenty runs twice, and both traces must have the same hash. */
 const twiceOneIn = 20;
-/** A sweep of at least this many seeds must take every rare path. */
+/** A sweep of at least this many seeds must reach every rarely executed code path in `rarePaths`, or its faults are too weak. */
 const seedsForRarePaths = 200;
 const rarePaths = scenarios.flatMap((scenario) => scenario.rarePaths);
 /** Time between two progress lines, on a terminal and elsewhere. */

@@ -12,7 +12,7 @@ import { printedCommand } from '../../program/printed-command.ts';
 import { reasonOf } from '../../program/system-error.ts';
 import { remark, say } from '../../program/terminal.ts';
 
-/** A smaller plan gives other histories, so it is tried with several seeds. */
+/** A reduced fault plan produces a different execution even with the same seed, so each plan is tried with several seeds. */
 const seedsPerPlan = 8;
 /** The user waits for a smaller scenario no longer than this. */
 const shrinkMsMax = 120_000;
@@ -47,7 +47,7 @@ export async function shrinkFailure(options: {
   if (file === true) say(text);
   else {
     await writeFile(file, `${text}\n`).catch((error: unknown) => {
-      // The search took minutes, so its result is printed if the file fails.
+      // The search took minutes, so print its result if the file can't be written.
       say(text);
       throw new CommandFailure(`${file} cannot be written: ${reasonOf(error)}`, { cause: error });
     });

@@ -1,4 +1,7 @@
-/** `simulate --story`: plays a story, or a run that was shared from the playground, and prints its trace hash. */
+/**
+ * `simulate --story`: plays a story (a scripted failure scenario), or a run that was shared from the playground, and prints its trace
+ * hash.
+ */
 
 import { fileURLToPath } from 'node:url';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';

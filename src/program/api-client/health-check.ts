@@ -4,7 +4,7 @@ import type { Address } from '../address.ts';
 import { requestNode, type NodeRequest } from './node-client.ts';
 import { replyMessage } from './reply-fields.ts';
 
-/** Half the time limit of a container's health check. A node on a busy machine is slow, not unhealthy. */
+/** Half the time limit of a container's health check. A shorter timeout would report a slow node on a busy machine as unhealthy. */
 const answerTimeoutMs = 5_000;
 
 export type NodeAnswer =
@@ -42,10 +42,10 @@ async function ask(address: Address, path: string, bounds: Bounds): Promise<Node
   return { kind: 'no', message, ...(code && { code }) };
 }
 
-/** A node that is asked about itself, and its name for messages. */
+/** A node that a command inspects, with its name for messages. */
 export interface InspectedNode {
   readonly name: string;
   readonly address: Address;
-  /** The node of which this is a worker. */
+  /** If this is a worker, the id of the node that it belongs to. */
   readonly node?: string | undefined;
 }

@@ -67,7 +67,7 @@ export class KeyClient {
     return peers.filter((peer) => peer.up).map((peer) => peer.id);
   }
 
-  /** The owners of a key and their fallbacks, in order. */
+  /** The preference list of a key: its replicas (`owners`) and its fallback nodes, in order. */
   async placementOf(
     key: string,
   ): Promise<{ readonly owners: readonly string[]; readonly fallbacks: readonly string[] }> {

@@ -7,7 +7,7 @@ import { healthOf, type NodeAnswer } from './health-check.ts';
 
 /** Nodes are probed in their order for this long, and then all at once. */
 const preferenceMs = 1_000;
-/** A distant or busy node takes seconds to open a TLS connection, and is not down. */
+/** Generous, because a distant or busy node can take seconds to open a TLS connection. */
 const probeTimeoutMs = 15_000;
 
 export type Probed =

@@ -16,8 +16,8 @@ import type { Address } from '../address.ts';
 import { ownAuthorization } from './login.ts';
 
 /**
- * The module and the options for an address. An `import` would load the whole module with WebSockets, which takes half
- * the time of a health check.
+ * The HTTP or HTTPS request function for an address, with its options. A static `import` would also load Node's WebSocket support,
+ * which accounts for half the run time of a health check.
  */
 function clientFor(address: Address): {
   readonly request: typeof httpRequest;

@@ -16,6 +16,6 @@ export type SpareAnswer = z.infer<typeof spareSchema>;
 export async function spareAnswer(address: Address): Promise<SpareAnswer | 'unknown' | undefined> {
   const reply = await requestNode(address, { method: 'GET', path: '/spare', timeoutMs: answerTimeoutMs });
   if (reply.kind !== 'answered') return undefined;
-  // A node that the cluster can't spare answers with a 503.
+  // A node that is not safe to stop answers 503.
   return reply.status === 200 || reply.status === 503 ? parseReply(reply.body, spareSchema) : 'unknown';
 }

@@ -7,7 +7,7 @@ import { requestNode, type NodeRequest } from './node-client.ts';
 import { checkLogin, describeRefusal, foreignReply, parseReply } from './reply-fields.ts';
 import { routes, type AnswerTo, type RouteName } from './routes.ts';
 
-/** A node on a busy machine is slow, not unhealthy. */
+/** Generous, so that a slow node on a busy machine is not reported as unhealthy. */
 const pageTimeoutMs = 5_000;
 /** A POST may need consensus among the members, which takes several round trips. */
 const changeTimeoutMs = 30_000;

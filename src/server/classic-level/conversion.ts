@@ -2,9 +2,10 @@
  * compat(0.1.0): merges the data of a `classic-level` database into the log. That release offered this LevelDB database as an
  * alternative to the log.
  *
- * If `engine` was changed, a directory has both, and neither knows of the other. A version purged below one stability floor may
- * survive only in the other store, so the lower floor of each partition counts. Each store also has the records that the other
- * lacks since the change, so a record is missing only if both stores have lost it, or bytes are corrupt.
+ * If `engine` was ever changed, the directory has both stores, and neither knows of the other. A version that one store purged below
+ * its stability floor (tombstone GC watermark) may survive only in the other, so each partition gets the lower of the two floors. Each
+ * store also has the records that the other missed, so the merged store counts as incomplete only if both stores were incomplete, or if
+ * any data is corrupt.
  *
  * The database is deleted once everything is durable elsewhere. An interrupted conversion begins again with
  * the first row: merging twice changes nothing.
@@ -192,7 +193,10 @@ class Conversion {
   }
 }
 
-/** A record that the floor refuses also removes the older version that it supersedes. */
+/**
+ * Merges a record or a hint. If a record is rejected as older than the GC watermark, the older version that it supersedes is removed
+ * too.
+ */
 async function mergeInto(store: LogStore, space: string, record: StoredRecord): Promise<void> {
   try {
     if (isNodeId(space)) await store.putHint(space, record);

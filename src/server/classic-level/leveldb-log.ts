@@ -2,7 +2,7 @@
  * compat(0.1.0): reads LevelDB's log format, which its write-ahead logs and its list of tables (`MANIFEST`) have in common, after
  * `doc/log_format.md` and `db/log_reader.cc` of LevelDB 1.20.
  *
- *   file      blocks of 32 KiB, the last one shorter; less than 7 bytes at the end of one are zeros
+ *   file      blocks of 32 KiB, the last one shorter; a block's remainder of under 7 bytes is zero padding
  *   piece     0  u32  CRC-32C of bytes 6 on, masked         (all integers little-endian)
  *             4  u16  length of the data
  *             6  u8   1 a whole record, 2 its beginning, 3 its middle, 4 its end

@@ -17,7 +17,7 @@ export interface Row {
   readonly value: Uint8Array;
 }
 
-/** Names the list of tables; a folder without this file holds no database. */
+/** The file that names the current `MANIFEST` (the list of tables); a folder without this file holds no database. */
 export const currentFileName = 'CURRENT';
 
 /**
@@ -149,7 +149,7 @@ interface LevelFiles {
   readonly logs: readonly string[];
 }
 
-/** Reads the list of tables, which is a log of changes itself. */
+/** Lists the live tables and logs by replaying the `MANIFEST`, which is itself a log of changes. */
 async function listFiles(disk: Disk, folder: string): Promise<LevelFiles> {
   const names = (await disk.list(folder)).map(({ name }) => name);
   const current = await disk.open(`${folder}/${currentFileName}`, 'read');

@@ -4,10 +4,10 @@
  *
  *   table     data blocks · … · index block · footer: two block handles, zeros, u64 magic number
  *   handle    varint offset · varint length
- *   block     data · u8 0 as it is, 1 Snappy · u32 masked CRC-32C of all before
+ *   block     data · u8 compression (0 none, 1 Snappy) · u32 masked CRC-32C of all before
  *   data      entries · u32 start of every 16th entry, or so · u32 number of these
- *   entry     varint key bytes shared with the last · varint rest of key · varint value bytes · rest · value
- *   key       user key · u64 sequence << 8 | 1 a value, 0 a removal       (little-endian)
+ *   entry     varint key bytes shared with the previous key · varint rest of key · varint value bytes · rest · value
+ *   key       user key · u64 sequence << 8 | kind (1 value, 0 deletion)       (little-endian)
  */
 
 import type { DiskFile } from '../../ports/disk.ts';

@@ -64,8 +64,8 @@ export async function bringUp(
 }
 
 /**
- * Lets a member that has lost its disk begin with the cluster record of the other nodes on this machine. The nodes file names only
- * the founders of the cluster: with that file alone, the member might look for members that have left, or begin another cluster.
+ * Gives a member that has lost its disk the cluster record (current membership) of the other nodes on this machine. The nodes file
+ * lists only the initial members: with that file alone, the member might look for members that have left, or bootstrap a new cluster.
  */
 async function giveRecord(cluster: LocalCluster, node: ClusterNode): Promise<void> {
   const { record } = cluster;
@@ -76,13 +76,13 @@ async function giveRecord(cluster: LocalCluster, node: ClusterNode): Promise<voi
   await keepJoined(dataDirectory, { settings: {}, record, needsNodesFile: true });
 }
 
-/** Checks the data of all nodes, because the nodes to start must fit the others. Throws `CONFIG_INVALID`. */
+/** Checks the data of all nodes, because the nodes to start must be compatible with the others. Throws `CONFIG_INVALID`. */
 async function refuseForeignData(cluster: LocalCluster, nodes: readonly ClusterNode[]): Promise<void> {
   const asked = new Set(nodes.flatMap((node) => workersOfNode(cluster.settings, node)));
   const problems: string[] = [];
   for (const node of cluster.settings.nodes) {
     const { id, ...shared } = nodeConfigOf(cluster.settings, node.id);
-    // A wrong node's data in a folder matters only to the node that is about to start there.
+    // Check the node id in a folder only if that node is about to start.
     const config = asked.has(node) ? { ...shared, id } : shared;
     const problem = await foreignDataProblem(dataDirectoryOf(cluster, node), config);
     if (problem !== undefined) problems.push(problem);
@@ -117,8 +117,8 @@ export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: numb
 }
 
 /**
- * Waits until every node counts every other as up. Before that, a write may become a hint for an owner that already runs. Returns
- * a sentence for each node that still does not see all other nodes at the timeout. Throws `LoginFailure`.
+ * Waits until every node counts every other as up. Before that, a write may be stored as a hint although its replica is already
+ * running. Returns a sentence for each node that still does not see all other nodes at the timeout. Throws `LoginFailure`.
  */
 export async function waitUntilConnected(
   nodes: readonly ClusterNode[],

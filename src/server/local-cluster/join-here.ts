@@ -39,7 +39,7 @@ export async function joinHere(cluster: LocalCluster, id: string, options: Joini
   });
 }
 
-/** A node that the nodes file describes already, or one at the next free port. */
+/** The workers of the new node: from its entry in the nodes file if it has one, or else a single process on the next free port. */
 async function newNode(
   { file, settings }: LocalCluster,
   id: NodeId,

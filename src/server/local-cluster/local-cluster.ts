@@ -29,11 +29,14 @@ import { workerDirectory } from '../worker-folders.ts';
 export interface LocalCluster {
   /** The settings with the present members, see `local-members.ts`. */
   readonly settings: ClusterSettings;
-  /** The nodes file as it is. */
+  /** The settings of the nodes file alone, without later membership changes. */
   readonly file: ClusterSettings;
-  /** The newest cluster record on this machine; undefined while the nodes file alone defines the members. */
+  /**
+   * The newest cluster record (agreed membership and settings) on this machine; undefined while the nodes file alone defines the
+   * members.
+   */
   readonly record: ClusterRecord | undefined;
-  /** A sentence if the nodes file differs from the present members. */
+  /** A warning to print if the nodes file differs from the current members. */
   readonly difference: string | undefined;
   /** Absolute, because the nodes outlive the command and its working directory. */
   readonly configPath: string;

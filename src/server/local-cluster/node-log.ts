@@ -2,7 +2,7 @@
  * `node.log`: the standard output and error of a background node.
  *
  * The file grows over restarts. A node that starts with a log past its limit first renames it to
- * `node.log.1`, so there are never more than two.
+ * `node.log.1`, so there are never more than two log files.
  */
 
 import { mkdir, open, rename, stat } from 'node:fs/promises';

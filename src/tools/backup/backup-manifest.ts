@@ -38,12 +38,12 @@ const nodeSchema = z.object({ id: z.string().refine(isNodeId), files: z.array(fi
 const manifestSchema = z.object({
   format: z.number(),
   program: z.string(),
-  /** The time at which the backup began, ISO 8601: it has every write that was acknowledged before. */
+  /** The time at which the backup began, ISO 8601: the backup includes every write acknowledged before that time. */
   made: z.string(),
   replicas: z.int().positive(),
   /** Whether its nodes have every acknowledged write. Earlier versions did not record this. */
   isComplete: z.boolean().optional(),
-  /** The members and their partitions, by the newest version that a node had. */
+  /** The cluster record (members and partition owners), in the newest version that any node had. */
   record: z.looseObject({}).transform((value) => parseRecord(JSON.stringify(value))),
   nodes: z.array(nodeSchema).min(1).readonly(),
 });

@@ -80,7 +80,7 @@ export class BackupRecords implements AsyncDisposable {
 
   /**
    * Resolves a write intent: the after image if its transaction committed, or else the before image. Undefined if the key then has
-   * no version, and for a ledger of transaction records.
+   * no version, or if the record is a ledger (an internal key that holds transaction outcomes).
    */
   async #decided(record: StoredRecord): Promise<StoredRecord | undefined> {
     if (isLedger(record)) return undefined;
@@ -97,7 +97,10 @@ export class BackupRecords implements AsyncDisposable {
   /** The first page of a range. It ends where the shortest page of a store ends. */
   async #page(range: TokenRange): Promise<{
     readonly records: readonly StoredRecord[];
-    /** The latest plain write of each key. A rewrite under a higher ballot may hide it until its hint is replayed. */
+    /**
+     * The latest plain (non-Paxos) write of each key. While that write waits in a hint, an older value that Paxos rewrote under a
+     * higher ballot can sort above it.
+     */
     readonly writes: ReadonlyMap<string, StoredRecord>;
     readonly next: Token | undefined;
   }> {
@@ -124,7 +127,7 @@ export class BackupRecords implements AsyncDisposable {
     return pages && partsIn(pages, version.contentType);
   }
 
-  /** The keys that a record holds: its own, or all keys of a group. */
+  /** The keys that a record holds: its own key, or all keys of a key group, which are stored in one record. */
   keysIn(record: StoredRecord): Iterable<KeyContent> | AsyncIterable<KeyContent> {
     const { key, version } = record;
     const pages = this.#pages.pagesOf(record);
@@ -136,7 +139,7 @@ export class BackupRecords implements AsyncDisposable {
   }
 }
 
-/** The record as it will be once a plain write has been replayed. */
+/** Chooses between a Paxos-committed record and a plain write of the same key, as the cluster would once that write is delivered. */
 function orLateWrite(
   record: StoredRecord | undefined,
   write: StoredRecord | undefined,

@@ -4,8 +4,8 @@
  *   <folder>/2026-12-26T030000Z/    a backup, named after its start in UTC
  *   <folder>/latest                 a link to the newest finished one
  *
- * Backups of a single node have its id after both names, and are a series of their own. Nothing with another name is ever
- * removed, and nothing before a new backup is finished.
+ * Backups of a single node append the node id to both names, and form a separate series. Files with other names are never removed, and
+ * old backups are removed only after a new one is finished.
  */
 
 import { existsSync } from 'node:fs';
@@ -57,7 +57,7 @@ export class BackupSeries {
     const isOld = (other: string): boolean => kept.every((one) => other < one);
     const removed = others.filter((other) => (isFinished(other) ? !kept.includes(other) : isOld(other)));
     for (const other of removed) {
-      // Without its manifest a half-removed backup does not pass for a whole one.
+      // Remove the manifest first, so that a half-removed backup is not mistaken for a complete one.
       await rm(join(this.#folder, other, manifestName), { force: true });
       await rm(join(this.#folder, other), { recursive: true, force: true });
     }

@@ -2,8 +2,9 @@
  * Gives the backups of several nodes a consistent cut: a common moment at which no multi-key transaction commits
  * (frontends/http/admin/consistent-cut.ts).
  *
- * Transactions wait from `hold` to `release`, which is two round trips on connections that are open already. A node releases the
- * hold automatically after a timeout, which is derived from the round-trip time and doubles after each failed attempt.
+ * The steps are `meet` (wait until all nodes are ready), `hold` (pause commits), `mark` (fix the point at which each copy ends) and
+ * `release`. So transactions wait for two round trips on connections that are already open. A node releases the hold automatically
+ * after a timeout, which is derived from the round-trip time and doubles after each failed attempt.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -27,8 +28,8 @@ export class CommonMoment implements Disposable {
   }
 
   /**
-   * Marks the end of all copies. Returns false if `isOver` reports that a copy has already finished. Throws `CommandFailure` if a
-   * node is silent, or every attempt times out.
+   * Fixes a common end point for all copies. Returns false if `isOver` reports that a copy has already finished. Throws
+   * `CommandFailure` if a node is silent, or every attempt times out.
    */
   async mark(isOver: () => boolean): Promise<boolean> {
     for (let isMet = false; !isMet;) {
@@ -47,7 +48,7 @@ export class CommonMoment implements Disposable {
       const areMarked = (await this.#ask('hold', holdMs)) && (await this.#ask('mark'));
       if ((await this.#ask('release')) && areMarked) return true;
       if (isOver()) return false;
-      // The transactions that have waited commit meanwhile.
+      // Let the paused transactions commit before the next attempt.
       await sleep(clientLimits.ledgersHeldMsDefault);
     }
     throw new CommandFailure(
@@ -55,7 +56,7 @@ export class CommonMoment implements Disposable {
     );
   }
 
-  /** Lets the copies end, at the last mark if there is one. */
+  /** Lets the nodes finish their copies, at the end point that `mark` last set, if any. */
   async finish(): Promise<void> {
     await Promise.all([this.#send('release'), this.#send('finish')]);
   }

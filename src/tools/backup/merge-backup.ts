@@ -1,4 +1,4 @@
-/** Brings the records of a backup into a running cluster, whatever its members and partitions are. */
+/** Merges the records of a backup into a running cluster, which may have different members and partitions. */
 
 import { join } from 'node:path';
 
@@ -41,7 +41,7 @@ export interface MergeOptions {
 
 export interface MergeResult {
   readonly counts: Readonly<Record<Written, number>>;
-  /** Keys that the cluster does not take. */
+  /** Keys that the cluster rejects. */
   readonly refused: RefusedKeys;
   /** The partition to resume from; undefined at the end. */
   readonly next: number | undefined;
@@ -114,7 +114,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   }
 }
 
-/** Records of several partitions, or of a part of one, so that enough are written at once. */
+/** Groups the records into batches for concurrent writing. A batch may span several partitions, or cover only a part of one. */
 async function* batchesOf(
   records: BackupRecords,
   from: number,

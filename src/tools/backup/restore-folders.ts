@@ -2,8 +2,8 @@
  * Puts the stores of a backup into the data directories of stopped nodes.
  *
  * All files are copied and checked first, and then moved into place, so a corrupt backup or a full disk changes nothing. The files
- * are copied, not linked: the node will append to some of them. `node-state.json` is in no backup, so each node continues as a new
- * actor.
+ * are copied, not linked: the node will append to some of them. `node-state.json` is in no backup, so each node continues with a new
+ * actor id (the writer's identity in version ids).
  */
 
 import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -38,14 +38,14 @@ export interface RestoreOptions {
   readonly task: LongTask;
 }
 
-/** The folder of the new files until all are there. */
+/** The staging folder, which holds the restored files until all are copied. */
 const incomingName = 'restore-under-way';
 const setAsidePrefix = 'replaced-';
 /** Names in a data directory that belong to no store: files of processes, other workers, and former data. */
 const notOfStore =
   /^(?:node\.(?:log|pid)|workers\.pid|worker-|lock-|replaced-|restore-under-way$|lost\+found$)/;
 
-/** Gives files that root restores to the user whose data directory it is, such as that of a service. */
+/** When running as root, makes the owner of the data directory, such as a service account, the owner of the restored files. */
 async function giveToOwnerOf(dataDirectory: string, folder: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = await stat(dataDirectory);
@@ -119,8 +119,9 @@ async function copyIn(
 }
 
 /**
- * Members that are restored together need their cluster record, while a single member learns it from the others. A member that
- * starts empty among them must not pass for a new node, whose "not found" counts toward read quorums.
+ * Writes the cluster record (membership and settings) if all members are restored together; a single restored member learns it from the
+ * others. A member that starts empty is recorded as authoritative for no partition (`vouched` is empty). Otherwise it would look like a
+ * new node, whose "not found" counts toward read quorums.
  */
 async function writeClusterFile(
   incoming: string,
@@ -136,7 +137,7 @@ async function writeClusterFile(
   await file.update(() => ({ ...(record && keeping(record)), vouched }));
 }
 
-/** The cluster record for the restored members; undefined if the cluster still had its founding record. */
+/** The cluster record for the restored members; undefined if the cluster still had its initial record. */
 function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
   if (record.version === foundingVersion) return undefined;
   // The cluster of the backup may still run, so the restored members choose a new cluster id.
@@ -145,7 +146,10 @@ function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
   return { ...anonymous, members: record.members.map((member) => ({ ...member, disk: '' })) };
 }
 
-/** The log goes first: without the other files, a store is rebuilt from it. */
+/**
+ * Moves the existing data aside, and the staged files into place. The log is moved in first, because a store can be rebuilt from the
+ * log alone.
+ */
 async function moveIn(dataDirectory: string): Promise<readonly string[]> {
   const former = await storeNames(dataDirectory);
   const aside = join(dataDirectory, `${setAsidePrefix}${new Date().toISOString().replaceAll(':', '')}`);

@@ -37,7 +37,7 @@ export class LastingFailure extends CommandFailure {}
 
 export interface TakenBackup {
   readonly nodes: readonly NodeBackup[];
-  /** Members that are not in it. */
+  /** Members that the backup does not include. */
   readonly missing: readonly NodeId[];
 }
 
@@ -83,7 +83,7 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
   }
 }
 
-/** Takes the folder for this backup; of two that begin at the same moment one fails. */
+/** Claims the folder for this backup. If two backups start in it at the same time, one fails. */
 async function takeFolder(folder: string): Promise<void> {
   await mkdir(folder, { recursive: true });
   const isFirst = await beginManifest(folder);
@@ -160,8 +160,7 @@ async function takeOver(
   const folder = join(backupFolder, copy.id);
   await makeFolderOf(node, copy.id, folder);
   const linked = new Set<string>();
-  // All files are linked before the first checksum: checksums take long, and the node removes a copy that is not
-  // read.
+  // All files are linked before the first checksum: checksums take long, and the node removes a copy that nobody reads for a while.
   for (const { path } of copy.files) {
     await mkdir(dirname(join(folder, path)), { recursive: true });
     if (await hasLinked(join(copy.folder, path), join(folder, path))) linked.add(path);

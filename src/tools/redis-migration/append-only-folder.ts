@@ -4,8 +4,8 @@
  *
  *   file appendonly.aof.2.base.rdb seq 2 type b
  *
- * The base (`b`) and the increments (`i`) after it are one append-only file together. History (`h`) is about to be deleted. As in
- * Redis, comments and unknown pairs are ignored, and any other line that can't be read is an error.
+ * The base (`b`) and the increments (`i`) after it are one append-only file together. History files (`h`) are obsolete, and are
+ * skipped. As in Redis, comments and unknown pairs are ignored, and any other line that can't be read is an error.
  */
 
 import { readdir, readFile } from 'node:fs/promises';
@@ -20,12 +20,12 @@ interface ManifestLine {
   readonly type: string;
 }
 
-/** The paths of its files in their order. Throws `UsageFailure` for any other folder. */
+/** The paths of the AOF files in replay order. Throws `UsageFailure` if `folder` is not a valid `appendonlydir`. */
 export async function appendOnlyFiles(folder: string): Promise<readonly string[]> {
   const names = await readdir(folder);
-  // A server writes the next manifest under a name for temporary files.
+  // Skip `temp-*`, which Redis uses while it writes a new manifest.
   const [manifest, ...others] = names.filter((name) => /^(?!temp-).*\.manifest$/.test(name));
-  if (manifest === undefined) throw new UsageFailure(`${folder} is a folder.`);
+  if (manifest === undefined) throw new UsageFailure(`${folder} is a folder without an AOF manifest.`);
   if (others.length > 0) throw new UsageFailure(`${folder} has the manifests of several servers.`);
   const path = join(folder, manifest);
   const files = filesOfManifest(await readFile(path, 'utf8'), path);
@@ -61,7 +61,7 @@ function parseLine(line: string): ManifestLine | undefined {
   const pairs = new Map<string, string | undefined>();
   for (let at = 0; at < words.length; at += 2) pairs.set(words[at]?.toLowerCase() ?? '', words[at + 1]);
   const [file, sequence = '', type = ''] = ['file', 'seq', 'type'].map((name) => pairs.get(name));
-  // A name that comes twice shows two lines without a break between them.
+  // A duplicate field means that a newline is missing between two lines.
   const isSound = pairs.size * 2 === words.length && /^\d+$/.test(sequence) && /^[bih]$/i.test(type);
   return isSound && file !== undefined
     ? { file, sequence: Number(sequence), type: type.toLowerCase() }

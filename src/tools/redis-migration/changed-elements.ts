@@ -1,9 +1,9 @@
 /**
  * Copies single elements of large hashes, sets and sorted sets. A command names the elements that it changes, and these are copied
- * with their current values. So an element may be copied twice, and values in between may be missed.
+ * with their current values. So an element may be copied twice, and intermediate values may be skipped.
  *
- * The key itself must have been copied before. Commands that name no elements, such as `DEL`, `ZPOPMIN` or `EXPIRE`, have the
- * whole key copied again, and so has every change of a list or a stream.
+ * The key itself must have been copied before. The whole key is copied again after a command that names no elements, such as `DEL`,
+ * `ZPOPMIN` or `EXPIRE`, and after any change to a list or a stream.
  */
 
 import type { DatabaseClients } from './database-clients.ts';
@@ -93,11 +93,11 @@ export function joinedElements(
 export interface ElementCopying {
   readonly server: DatabaseClients;
   readonly sender: CommandSender;
-  /** Whether elements that the server lacks may be removed here. */
+  /** Whether elements that the server lacks may be removed in the cluster. */
   readonly mayRemove: () => Promise<boolean>;
 }
 
-/** False if the whole key has to be copied: it may be no such collection any more, or the cluster refuses the elements. */
+/** False if the whole key has to be copied: its type may have changed, or the cluster refuses the elements. */
 export async function copyElements(
   { server, sender, mayRemove }: ElementCopying,
   { database, key }: RedisKey,

@@ -17,13 +17,13 @@ interface Places {
   readonly isMovable: boolean;
 }
 
-/** Commands without keys, though the server may name some. */
+/** Commands that change no keys, even if `COMMAND` reports key positions for them. */
 const keyless = new Set(['publish', 'spublish', 'ping', 'replconf', 'multi', 'exec', 'script']);
 
 export type Changed =
   | {
       readonly keys: readonly RedisKey[];
-      /** The changed elements of a lone key; undefined if the whole key may have changed. */
+      /** The changed elements of a single-key command; undefined if the whole key may have changed. */
       readonly elements?: ChangedElements | undefined;
     }
   /** All keys of these databases. */
@@ -62,7 +62,7 @@ export class ChangedKeys {
     if (places === undefined || keyless.has(name)) return { keys: [] };
     const names = places.isMovable ? await this.#ask(words) : namesAt(places, words);
     const keys = names.map((key) => ({ database: this.database, key }));
-    // `MOVE` and `COPY` write into another database. A key of `COPY` may be called like its option.
+    // `MOVE` and `COPY` write into another database. A key of `COPY` may itself be named "db", so only later arguments count as the option.
     const isOption = (word: Buffer, index: number): boolean => index > 2 && /^db$/i.test(String(word));
     const other = name === 'move' ? 2 : name === 'copy' ? words.findIndex(isOption) + 1 : 0;
     const there = name === 'move' ? names[0] : names[1];

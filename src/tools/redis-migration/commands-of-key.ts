@@ -29,7 +29,10 @@ export class CommandWriter {
   /** The groups and counters of large streams whose last part is still to come. */
   readonly #streams = new Map<string, StreamContent>();
 
-  /** Empty for keys that no database shows, except for the function libraries. Throws `StoreError` for a key that Redis can't hold. */
+  /**
+   * The commands that create a key, or a part of it. Empty for keys outside all Redis databases, except for the key that stores the
+   * function libraries. Throws `StoreError` for a key that Redis can't hold.
+   */
   commandsOf(part: ExportedPart): Buffer {
     const { key: stored, value, contentType = '', expiresAtMs = 0, first = 0, isLast } = part;
     if (equalBytes(stored, storedLibrariesKey)) return librariesIn(part);

@@ -21,11 +21,11 @@ import type { NodeClients } from './node-clients.ts';
 import { ConnectionLost, KeyElsewhere } from './redis-client.ts';
 import { shownKeyOf, type RedisKey } from './store-keys.ts';
 
-/** 10 s together. */
+/** These add up to 10 s. */
 const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
 /** Expiries are read as remaining time (`PTTL`), so the two sides differ by the delay between the reads. */
 const expiryToleranceMs = 1_000;
-/** Half a minute in all: the comparison can wait, and the clients of the server can't. */
+/** Retry for half a minute in total: the server's own clients take priority over the comparison. */
 const retries = { triesMax: 100, pauseMs: 300 } as const;
 
 export interface Comparison {
@@ -155,7 +155,10 @@ function differenceBetween(expected: Look, found: Look): string | undefined {
   return isSameExpiry ? undefined : 'it expires at another time in the cluster';
 }
 
-/** Hashes and sets have no order, and a stream has last-seen times of consumers, which change without a write. */
+/**
+ * A canonical form for comparison: sorts hashes and sets, and omits the last-seen times of stream consumers, which change without a
+ * write.
+ */
 function comparable({ value = new Uint8Array(0), contentType = '' }: KeyVersion): string {
   const collection = decodeCollection({ value, contentType }, Infinity);
   if (collection === undefined) return Buffer.from(value).toString('latin1');

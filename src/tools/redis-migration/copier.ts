@@ -22,7 +22,7 @@ import { libraries, shownNameOf, type RedisKey } from './store-keys.ts';
 const pauseMs = 20;
 const retryMs = 300;
 const keysAtOnce = 128;
-/** Collections of at least this size are copied whole once, and then by their elements. */
+/** Collections of at least this size are copied whole once, and after that only their changed elements are copied. */
 const longBytes = 64 * 1024;
 
 export interface CopierOptions {
@@ -32,7 +32,7 @@ export interface CopierOptions {
   readonly extra: ExtraKeys;
   /** Libraries that the server lacks are deleted. */
   readonly deletes: boolean;
-  /** Resolves once all changes were read that the server had made before the call. */
+  /** Resolves once the follower has read every change that the server made before the call. */
   readonly caughtUp: () => Promise<void>;
   readonly onTrouble: (error: Error) => void;
 }
@@ -46,7 +46,7 @@ interface Unsure {
 
 export class Copier {
   readonly pending = new PendingKeys();
-  /** Why the cluster lacks a key, or has it in an older version, by its name. */
+  /** Maps the name of each rejected key to the reason. The cluster lacks these keys, or has older versions. */
   readonly refused = new Map<string, string>();
   copied = 0;
   /** While paused, no copy begins. */
@@ -159,7 +159,7 @@ export class Copier {
       }
       this.refused.delete(name);
     } catch (error) {
-      // The follower of the server that has the key copies it.
+      // The key belongs to another Redis Cluster shard, whose own follower copies it.
       if (error instanceof KeyElsewhere) return;
       // A second attempt may work a moment later.
       if (error instanceof KeyUnavailable) throw new CommandFailure(error.message, { cause: error });
@@ -182,7 +182,10 @@ export class Copier {
     if ((await copyKey({ source, node, mayRemove }, key)) >= longBytes) long.add(name);
   }
 
-  /** Whether a key that the server lacks may be deleted here. Keys of a database that may have been emptied are judged together. */
+  /**
+   * Whether a key that the server lacks may be deleted in the cluster. False if its database may have been flushed: the full scan then
+   * decides for all keys together.
+   */
   async #mayRemove(database: number): Promise<boolean> {
     await this.#options.caughtUp();
     return !this.#unsure.has(database);

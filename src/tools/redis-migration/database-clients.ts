@@ -5,7 +5,7 @@ import { UsageFailure } from '../../program/command-failure.ts';
 import { ConnectionLost, RedisClient, type RedisServer } from './redis-client.ts';
 import { stateIn } from './server-state.ts';
 
-/** The server has fewer databases. */
+/** The database number is out of range on this server. */
 export class NoSuchDatabase extends Error {}
 
 export class DatabaseClients implements Disposable {
@@ -19,7 +19,7 @@ export class DatabaseClients implements Disposable {
   }
 
   /**
-   * Accepts only this run of the server from now on. A server that was restarted, or replaced, may have lost its
+   * From now on, connects only to the server process with this `run_id`. A server that was restarted, or replaced, may have lost its
    * keys.
    */
   keepTo(run: string): void {

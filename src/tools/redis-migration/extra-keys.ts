@@ -1,7 +1,7 @@
 /**
  * Keys that a cluster has and the Redis server lacks. Each may be the last copy: the server may have come back empty or with an
- * old snapshot, may have been flushed, or may be a different server. So if there are more of them than changes can explain, the
- * user must confirm their deletion.
+ * old snapshot, may have been flushed, or may be a different server. So if there are more of them than replicated deletes can account
+ * for, the user must confirm their deletion.
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -32,7 +32,7 @@ export interface ExtraKeysOptions {
 
 /** Keys that may have been deleted without a command in the stream, as a fraction of the server's keys. */
 const untoldShareMax = 0.1;
-/** The share of keys that may be left from before, in a cluster that never followed the server. */
+/** On the first sync, the number of extra keys that may be deleted without confirmation, as a fraction of the server's keys. */
 const foreignShareMax = 0.01;
 
 export class ExtraKeys {
@@ -50,8 +50,9 @@ export class ExtraKeys {
   }
 
   /**
-   * Finds extra keys in some databases, and returns those to delete. `unreadBytes` of changes are still to be read, and
-   * each delete among them names its key. Throws `LossUnconfirmed`.
+   * Finds extra keys in some databases, and returns those to delete. `unreadBytes` is the size of the replication stream that the
+   * follower missed. Each delete in it contained its key, so it can account for extra keys up to that total length. Throws
+   * `LossUnconfirmed`.
    */
   async find(
     databases: ReadonlySet<number>,

@@ -7,7 +7,7 @@ export function fieldWords(names: readonly Word[]): readonly Word[] {
   return ['FIELDS', String(names.length), ...names];
 }
 
-/** Fields by their expiries. */
+/** Groups fields by expiry time. */
 export function groupedByExpiry<Field>(
   fields: Iterable<readonly [Field, expiresAtMs: number]>,
 ): ReadonlyMap<number, readonly Field[]> {

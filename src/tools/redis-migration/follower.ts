@@ -5,8 +5,8 @@
  * this program fails, keys that may have been missed are copied again. The replication position is saved in the cluster, always
  * after the keys that changed before it.
  *
- * The cluster may have the last copy. A server that came back without its data, or with old data, changes nothing in the cluster
- * until the user confirms.
+ * The cluster may hold the only remaining copy of the data. So if the server restarts empty or with old data, the follower changes
+ * nothing in the cluster until the user confirms.
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
@@ -38,12 +38,15 @@ import { keyOfName, libraries, nameOfKey, shownKeyOf, shownNameOf, type RedisKey
 
 const pauseMs = 20;
 const retryMsMin = 300;
-/** Maximum backoff. Every attempt makes a server that failed to take its snapshot try again. */
+/** Maximum backoff. It is long because each attempt makes the server retry a snapshot that has failed. */
 const retryMsMax = 10_000;
 const saveEveryMs = 1_000;
-/** A server that answers is asked every second, so that a silent server is never shown as `0.0 s behind`. */
+/**
+ * The server is polled every second, and counts as silent after this long without a reply. Its silence is then shown as lag, instead of
+ * `0.0 s behind`.
+ */
 const silentMsMin = 3_000;
-/** With more refused keys everything is copied again after a restart. */
+/** If the cluster rejects more keys than this, the position is no longer saved, and a restart needs a full sync. */
 const refusedMax = 1_000;
 /** A server that comes back with less than this fraction of its keys has lost them. */
 const keptShareMin = 0.5;
@@ -52,11 +55,11 @@ const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
 export interface FollowOptions extends NodeOptions {
   readonly server: RedisServer;
   readonly task: LongTask;
-  /** The folder of the snapshot until it is loaded into the cluster. */
+  /** The folder in which the snapshot is kept until it is loaded into the cluster. */
   readonly folder: string;
   /** Keys that the server lacks are deleted. */
   readonly deletes: boolean;
-  /** Continues even if the server has lost more than changes can explain. */
+  /** Continues even if the server lacks more data than its replicated commands account for. */
   readonly acceptsLoss?: boolean;
 }
 
@@ -87,7 +90,7 @@ interface Clocks {
   readonly clusterAheadMs: number;
 }
 
-/** An expiry of the server's snapshot by the clock of the cluster: 0 for never, and undefined if it has passed. */
+/** Converts an expiry time from the server's clock to the cluster's clock: 0 for never, and undefined if it has passed. */
 export function expiryInCluster(expiresAtMs: number, clocks: Clocks, nowMs: number): number | undefined {
   if (expiresAtMs === 0) return 0;
   const hereMs = expiresAtMs - clocks.serverAheadMs;
@@ -118,7 +121,7 @@ class Follower {
   #settled = new SettledChanges();
   /** The cluster has the snapshot, or all changes before a saved position. */
   #isLoaded = false;
-  /** The present reader of changes. */
+  /** The current replication connection. */
   #replication: Replication | undefined;
   #reading: Promise<void> = Promise.resolve();
   #loading: Promise<void> = Promise.resolve();
@@ -199,7 +202,7 @@ class Follower {
     return true;
   }
 
-  /** Finds out by a sample whether the cluster was emptied meanwhile. No change of the server would reveal that. */
+  /** Finds out by a sample whether the cluster was emptied meanwhile. The replication stream would not reveal that. */
   async #lostKeys(): Promise<readonly RedisKey[]> {
     const copier = this.#copier;
     const lostOf = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
@@ -219,7 +222,7 @@ class Follower {
     }
   }
 
-  /** Follows the server, also after it was lost. */
+  /** Follows the server, and reconnects whenever the connection is lost. */
   async #listenAgain(): Promise<void> {
     for (
       let retryMs = retryMsMin;
@@ -264,7 +267,8 @@ class Follower {
     const [first] = written;
     if (first !== undefined && this.#options.acceptsLoss !== true) {
       throw new LossUnconfirmed(
-        `Other clients have written to the cluster since it followed ${this.#name}, such as ${shownKeyOf(first)}. All keys would be copied again, overwriting those writes.`,
+        `Since the cluster last replicated from ${this.#name}, other clients have written keys such as ${shownKeyOf(first)}. ` +
+          'A full sync would overwrite those writes.',
       );
     }
     if (first === undefined) this.#former = place;
@@ -338,7 +342,7 @@ class Follower {
     this.#beginCopying();
   }
 
-  /** A server that was rolled back has old values for keys that are newer here. */
+  /** A server that was rolled back would overwrite newer values in the cluster, so this throws `LossUnconfirmed`. */
   async #checkHistory(
     former: FollowedPlace,
     { run, histories, hasSnapshotOnly }: ServerState,
@@ -356,9 +360,9 @@ class Follower {
   }
 
   /**
-   * A server that came back empty starts its counters and lists from scratch, and they would overwrite the last copies. With
-   * `deletes`, the search for extra keys detects that. Without it the cluster may have any number of its own keys, so the server's
-   * key count is checked.
+   * A server that came back empty starts its counters and lists from scratch, and they would overwrite the only remaining copies, in
+   * the cluster. With `deletes`, the search for extra keys detects that. Without `deletes`, the cluster may have any number of keys of
+   * its own, so this compares the server's key count with its earlier count instead.
    */
   async #checkKeyCount(former: FollowedPlace, { keys, histories }: ServerState): Promise<void> {
     const { deletes, acceptsLoss = false } = this.#options;
@@ -390,7 +394,10 @@ class Follower {
     }
   }
 
-  /** An entry that has expired meanwhile becomes a fresh copy of its key, which deletes an older value here. */
+  /**
+   * Yields the snapshot's entries. A key that has expired since is queued for a fresh copy instead, which deletes any older value in
+   * the cluster.
+   */
   async *#entriesOf(bytes: PulledBytes, clocks: Clocks): AsyncGenerator<ImportEntry> {
     const { pending } = this.#copier;
     let number = 0;
@@ -448,7 +455,7 @@ class Follower {
     }
   }
 
-  /** Resolves once all changes are read that the server had made before the call. */
+  /** Resolves once the follower has read every change that the server made before the call. */
   #caughtUp(): Promise<void> {
     return (this.#catchingUp ??= this.#catchUp());
   }

@@ -2,9 +2,9 @@
  * Keeps keys from expiring while the commands of a file are carried out, as Redis does while it loads one. The file has expiry
  * times that have long passed, but later commands still depend on the key: they extend a session, or increment a counter.
  *
- * A held expiry is moved far into the future, and back after the last command. So the store carries it through `RENAME`, `PERSIST`
- * and all else, and an import that resumes after an interruption still knows it. The expiries of hash fields are all held, however
- * far away they are, so that `GT` and `LT` compare like with like.
+ * To "hold" an expiry, the import moves it far into the future, and moves it back after the last command. Since it remains an ordinary
+ * expiry, `RENAME`, `PERSIST` and other commands handle it correctly, and it survives an interrupted import. All expiries of hash
+ * fields are held, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
  */
 
 import { optionOf } from '../../frontends/redis/command-words.ts';
@@ -13,9 +13,9 @@ import { fieldWords, groupedByExpiry } from './field-words.ts';
 import type { RedisReply, Word } from './resp.ts';
 import { isStorable, nameOfKey, type RedisKey } from './store-keys.ts';
 
-/** A thousand years: no program means such an expiry. */
+/** A thousand years: no application sets so distant an expiry. */
 const movedByMs = 1_000 * 365 * 24 * 3_600_000;
-/** Later expiries outlast most imports, and cost no further commands. */
+/** Only expiries within this time are held. Later ones outlast most imports, and leaving them alone saves commands. */
 const heldWithinMs = 3_600_000;
 
 const fieldsAtOnce = 1_000;
@@ -38,7 +38,7 @@ export class HeldExpiries {
     return this.#hasCommands ? this.#held(key, expiresAtMs) : expiresAtMs;
   }
 
-  /** The same for a field of a hash. */
+  /** Like `ofSnapshot`, for a hash field. */
   ofSnapshotField(key: RedisKey, expiresAtMs: number): number {
     return this.#hasCommands ? this.#heldField(key, expiresAtMs) : expiresAtMs;
   }
@@ -60,7 +60,7 @@ export class HeldExpiries {
     return heldMs === givenMs ? words : words.with(instant.at, Buffer.from(String(heldMs / instant.unitMs)));
   }
 
-  /** Gives all keys their true expiries, which deletes the expired keys. It may run twice. */
+  /** Gives all keys their true expiries, which deletes the expired keys. It is idempotent. */
   async release(send: Send): Promise<void> {
     await forEachAtOnce([...this.#hashes.values()], (key) => releaseFields(send, key));
     await forEachAtOnce([...this.#keys.values()], async ({ database, key }) => {
@@ -69,7 +69,7 @@ export class HeldExpiries {
     });
   }
 
-  /** Once one expiry of a key is held, all of its later expiries are held too, so that `GT` and `LT` compare like with like. */
+  /** Once one expiry of a key is held, all of its later expiries are held too, so that `GT` and `LT` compare two moved times. */
   #held(key: RedisKey, expiresAtMs: number): number {
     if (!isMovable(expiresAtMs)) return expiresAtMs;
     if (expiresAtMs < Date.now() + heldWithinMs) note(this.#keys, key);
@@ -114,7 +114,7 @@ function isMovable(expiresAtMs: number): boolean {
   return Number.isInteger(expiresAtMs) && expiresAtMs > 0 && expiresAtMs < movedByMs;
 }
 
-/** The argument of a command that is an absolute expiry time. Servers write no durations into their files. */
+/** The argument of a command that is an absolute expiry time. Append-only files contain no relative expiries. */
 function instantIn(
   words: readonly Buffer[],
 ): { readonly at: number; readonly unitMs: number; readonly isOfFields?: boolean } | undefined {
@@ -142,7 +142,7 @@ function fieldInstantIn(words: readonly Buffer[], step: number): ReturnType<type
   return undefined;
 }
 
-/** The key to which a command hands the expiry of its first key. */
+/** The destination of `RENAME`, `MOVE` or `COPY`, which inherits the expiry of the source key. */
 function targetOf(words: readonly Buffer[], source: RedisKey): RedisKey | undefined {
   const [name, , second] = words;
   if (second === undefined) return undefined;

@@ -1,6 +1,5 @@
 /**
- * Copies keys as they are now on a Redis server. A key may be copied any number of times, as after a restart or a lost
- * answer.
+ * Copies the current values of keys from a Redis server. Copying is idempotent, so it can be repeated after a restart or a lost reply.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -52,8 +51,8 @@ export class KeySource {
   }
 
   /**
-   * A key with its value, or without one if the server lacks it. Throws `KeyElsewhere`, or `StoreError` for a value
-   * that this store can't have.
+   * Reads a key; `value` is undefined if the server lacks it. Throws `KeyElsewhere`, or `StoreError` for a value that this store can't
+   * hold.
    */
   async read({ database, key }: RedisKey): Promise<KeyVersion> {
     const stored = storeKeyOf({ database, key });
@@ -62,7 +61,7 @@ export class KeySource {
       throw error;
     });
     if (client === undefined) return { key: stored, value: undefined };
-    // The remaining time does not depend on the clock of the server, and every version reports it.
+    // The remaining time does not depend on the clock of the server, and every Redis version reports it.
     const [dump, left] = await Promise.all([client.ask('DUMP', key), client.ask('PTTL', key)]);
     if (dump === null || left === hasGone) return { key: stored, value: undefined };
     const expiresAtMs = Number(left) < 0 ? 0 : this.#wallNow() + Number(left);
@@ -73,11 +72,11 @@ export class KeySource {
 export interface KeyCopying {
   readonly source: KeySource;
   readonly node: { readonly client: RetryingClient; readonly sender: CommandSender };
-  /** Whether a key that the server lacks may be deleted here. */
+  /** Whether a key that the server lacks may be deleted in the cluster. */
   readonly mayRemove: () => Promise<boolean>;
 }
 
-/** Returns the bytes of a collection, and 0 for anything else. Throws `KeyRefused` for a key that the cluster can't have. */
+/** Copies one key. Returns its size in bytes if it is a collection, and otherwise 0. Throws `KeyRefused` if the cluster rejects the key. */
 export async function copyKey({ source, node, mayRemove }: KeyCopying, from: RedisKey): Promise<number> {
   const { client, sender } = node;
   const version = await refusing(() => source.read(from));

@@ -24,7 +24,7 @@ export async function* keysInServer(
   } while (cursor !== '0');
 }
 
-/** The keys of all databases in one search, since each search goes through the whole cluster. */
+/** Lists the keys of all databases in a single scan, because a scan for one database would read the whole cluster anyway. */
 export async function* keysInCluster(node: NodeClients): AsyncGenerator<readonly RedisKey[]> {
   for (let cursor: string | null = firstCursor; cursor !== null;) {
     const from: string = cursor;

@@ -11,7 +11,7 @@ import { CommandSender } from './sent-commands.ts';
 /** How long to retry at one node before failing over. */
 const giveUpAfterMsDefault = 5_000;
 const retryMs = 300;
-/** A cluster without any node that answers is given up after half a minute. */
+/** Give up after about half a minute if no node answers. */
 const triesMax = 100;
 
 export interface NodeOptions {

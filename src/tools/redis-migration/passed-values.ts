@@ -1,10 +1,10 @@
 /**
  * Skips parts of an RDB snapshot without holding them in memory. A layout string describes the bytes to skip:
  *
- *   s   a string          n   a length          1, 4, 8   so many bytes
+ *   s   a string          n   a length          1, 4, 8   that many bytes
  *   f   a score that is written as text         v   values of a module, up to their end
  *   a   an element of an array: its index, its kind and its value
- *   *   a length, and so many times what follows
+ *   *   a count; the rest of the layout repeats that many times
  */
 
 import { isStreamType } from '../../frontends/redis/keys/dumped-stream.ts';
@@ -23,7 +23,7 @@ const layouts: ReadonlyMap<number, string> = new Map([
   ...[9, 10, 11, 12, 13, 16, 17, 20].map((type) => [type, 's'] as const),
   [14, '*s'],
   [18, '*ns'],
-  // Hashes with fields that expire: of Valkey 9, and two of Redis since 7.4.
+  // Hashes with expiring fields: one type of Valkey 9, and two types of Redis 7.4 and later.
   [22, '*ss8'],
   [24, '8*nss'],
   [25, '8s'],

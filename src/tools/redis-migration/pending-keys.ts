@@ -18,7 +18,7 @@ export interface PendingKey {
   readonly key: CopiedKey;
   /** The changed elements of a large collection; undefined if the whole key may have changed. */
   readonly elements: ChangedElements | undefined;
-  /** The position before its first change that is not copied. */
+  /** The stream position just before the key's first uncopied change. */
   readonly since: StreamPlace;
   readonly sinceMs: number;
 }
@@ -35,7 +35,7 @@ export class PendingKeys {
     return this.#waiting.size + this.#copying.size === 0;
   }
 
-  /** The key that has waited longest in the stream. */
+  /** The pending key whose first uncopied change has the lowest stream offset. */
   get oldest(): PendingKey | undefined {
     let oldest: PendingKey | undefined;
     for (const keys of [this.#copying, this.#waiting])
@@ -55,7 +55,7 @@ export class PendingKeys {
     this.#join({ name: nameOfKey(key), key, elements, since, sinceMs: performance.now() });
   }
 
-  /** The next key to copy. `done` or `putBack` has to follow. */
+  /** The next key to copy. The caller must then call `done` or `putBack`. */
   take(nowMs: number): PendingKey | undefined {
     for (const pending of this.#waiting.values()) {
       const { name } = pending;

@@ -24,7 +24,7 @@ export class PulledBytes {
   readonly #isLive: boolean;
   #checksum: Crc64 | undefined;
   #reader = new DumpReader(Buffer.alloc(0));
-  /** The number of bytes before those of the reader. */
+  /** The offset in the input at which the buffer of `#reader` starts. */
   #bytesBefore = 0;
 
   /** A live source, such as a connection, may send nothing more until it gets a reply, so it is not read ahead. */
@@ -94,7 +94,7 @@ export class PulledBytes {
     return checksum;
   }
 
-  /** Keeps only the bytes that were not read yet. */
+  /** Drops the consumed bytes from the buffer, and returns the rest. */
   #forget(): Buffer {
     const { bytes, at } = this.#reader;
     this.#checksum?.add(bytes.subarray(0, at));

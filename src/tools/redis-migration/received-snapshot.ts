@@ -30,7 +30,7 @@ export class ReceivedSnapshot implements AsyncDisposable {
     const path = join(folder, `mini-dynamo-follow-${randomUUID()}.rdb`);
     const snapshot = new ReceivedSnapshot(await open(path, 'wx+', 0o600), path);
     try {
-      // On systems where an open file keeps its name, it is removed at the end.
+      // If the system can't unlink an open file, the file is removed on disposal instead.
       await rm(path).catch(() => undefined);
       await snapshot.#receive(replication, task);
       return snapshot;

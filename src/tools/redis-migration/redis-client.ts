@@ -27,14 +27,14 @@ const silenceMsMax = 60_000;
 /** The connection failed or was lost. Commands without an answer may have been carried out. */
 export class ConnectionLost extends CommandFailure {}
 
-/** The server can't answer now, and may do so a moment later. */
+/** The server is temporarily unable to answer; a retry may succeed. */
 export class ServerBusy extends ConnectionLost {}
 
 /** Another server of a Redis Cluster has the key. */
 export class KeyElsewhere extends CommandFailure {}
 
 export class RedisClient implements Disposable {
-  /** The raw bytes of a connection that sends without being asked. No command may wait for an answer then. */
+  /** The raw incoming bytes, for reading a replication stream. Read them only while no command is waiting for a reply. */
   readonly bytes: PulledBytes;
   readonly #socket: Socket;
   readonly #name: string;
@@ -46,7 +46,7 @@ export class RedisClient implements Disposable {
     this.#name = name;
     // An idle connection is closed.
     socket.setNoDelay(true).setTimeout(silenceMsMax, () => socket.destroy());
-    // The reader of the bytes gets the error.
+    // The error surfaces when `bytes` is read.
     socket.on('error', () => undefined);
     this.bytes = new PulledBytes(this.#chunks(), { isLive: true });
   }
@@ -80,7 +80,7 @@ export class RedisClient implements Disposable {
     this.#socket.write(bytesOfCommand(words));
   }
 
-  /** Errors of the server are replies. Throws `ConnectionLost`. */
+  /** Error replies are returned, not thrown. Throws `ConnectionLost`. */
   async call(...words: readonly Word[]): Promise<RedisReply> {
     this.send(...words);
     const reply = new Promise<RedisReply>((resolve, reject) => this.#waiting.push({ resolve, reject }));
@@ -146,7 +146,7 @@ export class RedisClient implements Disposable {
 function socketTo(address: Address, name: string): Promise<Socket> {
   const { host, port, tls } = address;
   return new Promise((resolve, reject) => {
-    // An `import` would load too much, see `node-client.ts`.
+    // Not a static `import`, which would load more built-in modules than needed (see `node-client.ts`).
     const { connect, isIP } = process.getBuiltinModule('node:net');
     // SNI takes host names only, not IP addresses (RFC 6066, §3).
     const named = isIP(host) === 0 ? { servername: host } : {};

@@ -1,6 +1,6 @@
 /**
- * The files of Redis and Valkey: a snapshot (`dump.rdb`), commands (`appendonly.aof`), or commands after a snapshot. A directory
- * `appendonlydir` has both as files of their own (append-only-folder.ts).
+ * Imports the persistence files of Redis and Valkey: a snapshot (`dump.rdb`), commands (`appendonly.aof`), or commands after a
+ * snapshot. A directory `appendonlydir` holds the snapshot and the commands in separate files (append-only-folder.ts).
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -16,7 +16,7 @@ import { shownKeyOf, versionOfEntry } from './store-keys.ts';
 /** Maximum length of a library's first line, which names the library in messages. */
 const nameBytesMax = 200;
 
-/** Whether a file that begins with these bytes is one of them. */
+/** Whether a file that begins with these bytes is an RDB snapshot or a file of commands. */
 export function isOfRedis(start: Uint8Array): boolean {
   return /^(?:RED|VAL|\*\d|#TS)/.test(Buffer.from(start).toString('latin1'));
 }
@@ -27,7 +27,10 @@ interface RedisFileOptions {
   readonly expiries: HeldExpiries;
 }
 
-/** An unreadable end of the input becomes an entry that names it. The last entry releases the held expiries. */
+/**
+ * Yields the import entries of a file. An unreadable tail becomes an entry that reports it. The last entry applies the expiries that
+ * were deferred during the import.
+ */
 export async function* entriesOfRedis(
   chunks: Chunks,
   options: RedisFileOptions,
@@ -82,7 +85,7 @@ async function* entriesIn(
     while (!(await bytes.isAtEnd()))
       await bytes.read((reader) => reader.take(reader.bytes.length - reader.at));
     const left = bytes.position - from;
-    // A server that sent the snapshot without knowing its length has marked its end.
+    // A server that sent the snapshot without knowing its length has appended an EOF marker.
     if (left !== endMarkBytes)
       yield entryLeftOut(number, `${left} bytes after the snapshot are not commands, and are left out`);
   }

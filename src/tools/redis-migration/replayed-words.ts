@@ -28,8 +28,8 @@ const streamOptions = new Map([
 ]);
 
 /**
- * Removes `IDMP` and `IDMPAUTO`, which keep producers from adding twice. Removes `LIMIT` beside an exact threshold: a server
- * logs a trim with `~` as the exact one that it made, and ignores the limit when it reads that.
+ * Removes `IDMP` and `IDMPAUTO`, which deduplicate a producer's entries. Removes `LIMIT` if the threshold is exact (`=`): a server logs
+ * an approximate (`~`) trim as the exact trim that it performed, and ignores `LIMIT` on replay.
  */
 function withoutStreamOptions(words: Words): Words {
   const options: Words[] = [];
@@ -51,7 +51,7 @@ function withoutDigest(words: Words): Words {
   return optionOf(words[at]).startsWith('ifd') ? words.toSpliced(at, 2) : words;
 }
 
-/** A `SET` for each key of `MSETEX`, so that each has its own held expiry. */
+/** A `SET` for each key of `MSETEX`, so that each key's expiry can be deferred separately (held-expiries.ts). */
 function setsOf(words: Words): readonly Words[] {
   const count = Number(words[1]);
   if (!Number.isInteger(count) || count < 1 || 2 + 2 * count > words.length) return [words];

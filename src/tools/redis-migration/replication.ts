@@ -28,9 +28,9 @@ export interface Change {
  */
 const latestVersion = '255.255.255';
 const acknowledgeEveryMs = 1_000;
-/** A snapshot whose length isn't known beforehand has an end mark after it. */
+/** The length of the EOF marker that follows a snapshot whose size is not known in advance (diskless sync). */
 export const endMarkBytes = 40;
-/** A server that loads its data, has lost its own master, or can't fork may do so a moment later. */
+/** Transient errors: the server is loading its data, has lost its own master, or can't fork. A retry may succeed. */
 const passing = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)\b|BGSAVE|failing over/;
 
 export class Replication implements Disposable {
@@ -41,7 +41,7 @@ export class Replication implements Disposable {
   readonly state: ServerState;
   readonly #client: RedisClient;
   readonly #offset: number;
-  /** The position in the bytes of the connection that stands for `#offset`. */
+  /** The byte position in this connection that corresponds to the replication offset `#offset`. */
   #position = 0;
   #timer: NodeJS.Timeout | undefined;
 
@@ -131,7 +131,7 @@ async function answerOf(client: RedisClient): Promise<string> {
   }
 }
 
-/** Yields the bytes before a mark. The server sends nothing after it until it is acknowledged. */
+/** Yields the bytes before the EOF marker. The server sends nothing after the marker until the replica acknowledges it. */
 async function* untilMark(client: RedisClient, mark: Buffer): AsyncGenerator<Buffer> {
   let held: Buffer = Buffer.alloc(0);
   for (;;) {

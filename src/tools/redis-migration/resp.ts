@@ -30,7 +30,7 @@ export function lineIn(reader: DumpReader): string {
   return line.endsWith('\r\n') ? line.slice(0, -2) : line.slice(0, -1);
 }
 
-/** The next command. Other lines, such as the times between the commands of Redis' files, have no words. */
+/** The next command. Returns no words for an empty line or a `#` annotation, such as a timestamp in an append-only file. */
 export function commandIn(reader: DumpReader): readonly Buffer[] {
   const line = lineIn(reader);
   if (line === '' || line.startsWith('#')) return [];

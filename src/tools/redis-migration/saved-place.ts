@@ -23,13 +23,13 @@ const placeSchema = z.object({
   offset: z.number(),
   /** The database of the next command. */
   database: z.number(),
-  /** The server had changes up to here for a while. A server that lacks them has lost data. */
+  /** The offset up to which changes were several seconds old. A server that lacks any of those changes has lost data. */
   settled: z.number().optional(),
-  /** The server was found without some of the settled changes. */
+  /** The server was rolled back: it lacked some of the changes up to `settled`. */
   wasSetBack: z.boolean().optional(),
   /** The number of keys that the server had. */
   keys: z.number().optional(),
-  /** The names of keys that the cluster didn't take. */
+  /** The names of keys that the cluster rejected. */
   refused: z.array(z.string()).optional(),
   /** The cluster has keys that the server lacks. */
   hasExtra: z.boolean().optional(),

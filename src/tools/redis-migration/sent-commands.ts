@@ -1,6 +1,6 @@
 /**
- * The commands of an append-only file, or of any file of commands, sent to a node. Commands on one key run in their
- * order. The commands of a transaction run one by one.
+ * Replays an append-only file, or any file of Redis commands, against a node. Commands on the same key run in file order. The commands
+ * of a transaction run one by one.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -78,7 +78,7 @@ export class CommandSender implements Disposable {
     this.#clients[Symbol.dispose]();
   }
 
-  /** Sets a string. Many at once are several times faster than over HTTP, because they are pipelined. Throws `KeyRefused`. */
+  /** Sets a string. Concurrent calls are pipelined, which is several times faster than HTTP. Throws `KeyRefused`. */
   async set({ database, key }: RedisKey, value: Uint8Array, expiresAtMs: number): Promise<void> {
     const expiry = expiresAtMs === 0 ? [] : ['PXAT', String(expiresAtMs)];
     await this.repeatable(database, 'SET', key, value, ...expiry);
@@ -90,8 +90,8 @@ export class CommandSender implements Disposable {
   }
 
   /**
-   * The commands as entries of an import, the first with the number `from`. Like Redis it leaves out a command that is cut off at the
-   * end, and all of a transaction without its end; the last entry names it then.
+   * Yields the commands as import entries, numbered from `from`. Like Redis, it drops a truncated final command and a transaction
+   * without `EXEC`; a last entry then reports the truncation.
    */
   async *entriesOf(bytes: PulledBytes, from: number, expiries: HeldExpiries): AsyncGenerator<ImportEntry> {
     let [database, number] = [0, from];

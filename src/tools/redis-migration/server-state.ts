@@ -1,7 +1,7 @@
 /** The state of a Redis server, from its answer to `INFO`. */
 
 export interface ServerState {
-  /** The `run_id`, which changes with each start. */
+  /** The `run_id`, which changes whenever the server restarts. */
   readonly run: string;
   /** The replication offset (`master_repl_offset`). */
   readonly offset: number;

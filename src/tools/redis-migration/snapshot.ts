@@ -1,10 +1,10 @@
 /**
- * The snapshots of Redis and Valkey (`dump.rdb`): all keys with their values, as at one moment.
+ * Parses the RDB snapshots of Redis and Valkey (`dump.rdb`).
  *
  *   REDIS0011 or VALKEY080 · fields about the server · for each database its number and its keys · 0xff · CRC-64 of all before
  *
- * A key is its expiry, the type of its value, its name, and the value as in a dump (frontends/redis/keys/dumped-value.ts).
- * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the codes that stand in the place of a type.
+ * A key is stored as its expiry, the type of its value, its name, and the value in `DUMP` format (frontends/redis/keys/dumped-value.ts).
+ * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the opcodes that can appear instead of a type.
  */
 
 import { sizeText } from '../../core/size-text.ts';
@@ -36,11 +36,11 @@ interface SnapshotPart extends SnapshotKey {
   readonly stored: StoredValue;
   /** A large collection comes in parts: the number of elements before this part. */
   readonly first: number;
-  /** On the last part of a hash whose fields all expire: when the last one does. */
+  /** On the last part of a hash whose fields all expire: the time at which the last field expires. */
   readonly lastFieldMs?: number;
 }
 
-/** Why this store can't have the value, or an element of it: the other elements come in earlier entries. */
+/** Reports a value, or some of its elements, that this store can't hold. The supported elements come in earlier entries. */
 interface SnapshotLack extends SnapshotKey {
   readonly reason: string;
 }
@@ -68,7 +68,7 @@ const shownBytesMax = 200;
 const magic = /^(?:REDIS(?!0000)\d{4}|VALKEY\d{3})$/;
 const magicBytes = 9;
 const versionWithChecksum = 5;
-/** The last versions whose types are all known here, of Redis 8.8 and Valkey 9.1. */
+/** The latest RDB versions whose types this parser knows: those of Redis 8.8 and Valkey 9.1. */
 const knownVersions = { redis: 14, valkey: 80 } as const;
 
 /** Opcodes, which appear where the type of a value would. */
@@ -81,20 +81,20 @@ const codes = {
 } as const;
 const typesMax = 0x7f;
 
-/** Codes that say nothing of use here, with the layout of what follows. */
+/** Opcodes to skip, each with the layout of its payload (see passed-values.ts for the notation). */
 const passedCodes = {
-  // The sizes of a slot of a cluster.
+  // The sizes of a Redis Cluster hash slot.
   0xf4: 'nnn',
-  // Data of modules beside all keys.
+  // Auxiliary module data, which belongs to no key.
   0xf7: 'nv',
-  // The time since a key was used, and how often it was.
+  // A key's LRU idle time and LFU frequency.
   0xf8: 'n',
   0xf9: '1',
   // Facts about the server, and the sizes of a database.
   0xfa: 'ss',
   0xfb: 'nn',
 } as const;
-/** Codes beside a key: data of modules, and slots that are on their way to a Valkey server. */
+/** Opcode 0xf3 differs by server: per-key module data in Redis, and slots that are being imported in Valkey. */
 const passedCodesOf = {
   redis: new Map(Object.entries({ ...passedCodes, 0xf3: '*4v' })),
   valkey: new Map(Object.entries({ ...passedCodes, 0xf3: 's*nn' })),
@@ -160,7 +160,7 @@ function textIn(reader: DumpReader): Buffer {
   return Buffer.from(stringIn(reader, limits));
 }
 
-/** The value of a key, in parts; then the pieces that this store can't hold. */
+/** Yields the value of a key in parts, and then one entry that reports any data that this store can't hold. */
 async function* entriesOf(
   bytes: PulledBytes,
   type: number,
@@ -227,7 +227,10 @@ async function* entriesOf(
 
 const stringType = 0;
 
-/** Reads the pieces of a value. Pieces that this store can't hold are skipped, and named in `missing`. */
+/**
+ * Reads a value piece by piece (a piece is one element or one packed node). Skips pieces that this store can't hold, and adds the
+ * reason to `missing`.
+ */
 async function* piecesOf<Piece>(
   bytes: PulledBytes,
   {

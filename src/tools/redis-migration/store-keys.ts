@@ -1,4 +1,4 @@
-/** Keys of a Redis server as this store has them: keys outside the first database have a prefix. */
+/** Maps the keys of a Redis server to keys of this store. Keys outside database 0 get a prefix. */
 
 import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
@@ -22,7 +22,7 @@ export function shownKeyOf({ database, key }: RedisKey): string {
   return database === 0 ? name : `${name} of database ${database}`;
 }
 
-/** Throws `StoreError` for a key that the store can't have. */
+/** Throws `StoreError` for a key that is invalid in this store. */
 export function storeKeyOf({ database, key }: RedisKey): Buffer {
   const found = databases[database];
   if (found === undefined)
@@ -59,7 +59,7 @@ function refused(reason: string): StoreError {
   return new StoreError('BAD_REQUEST', reason);
 }
 
-/** Stands for all function libraries, where they are copied like a key. */
+/** A pseudo-key for all Redis function libraries, so that they can be queued and copied like a key. */
 export const libraries = 'The libraries of functions';
 export type CopiedKey = RedisKey | typeof libraries;
 
@@ -76,7 +76,7 @@ export function keyOfName(name: string): CopiedKey {
   return { database: Number(name.slice(0, slash)), key: Buffer.from(name.slice(slash + 1), 'latin1') };
 }
 
-/** A name of `nameOfKey` for messages. */
+/** Formats a result of `nameOfKey` for messages. */
 export function shownNameOf(name: string): string {
   const key = keyOfName(name);
   return key === libraries ? libraries : shownKeyOf(key);
