@@ -38,7 +38,7 @@ test('the pages about Redis name the limits that hold', () => {
     `${clientLimits.clientPipelineMax} requests in flight per connection`,
     `up to ${clientLimits.clientOutputBytesMax / 1024 ** 2} MiB`,
     `may take ${clientLimits.operationCpuMsMax / 1_000} s of CPU time`,
-    `A script has ${clientLimits.unpausedMsMax / 1_000} s where it cannot yield`,
+    `There the limit is ${clientLimits.unpausedMsMax / 1_000} s`,
     `for ${clientLimits.clientReadStallMs / 1_000} seconds`,
     `past ${grouped(clientLimits.redisKeysListedMax)} keys`,
     `A script has ${clientLimits.scriptMemoryBytesMax / 1024 ** 2} MiB`,

@@ -69,12 +69,12 @@ interface Job {
   readonly run: (nodes: Nodes) => Promise<void>;
 }
 
-const queueJob = 'Queue: what one server adds, the worker of the other does, each job once.';
+const queueJob = 'Queue: jobs added on one server are each processed once by a worker on the other.';
 
 const jobs: readonly Job[] = [
   {
     packages: ['connect-redis', 'express-session'],
-    does: 'Sessions: a visitor who comes to the other server is known there, until signing out.',
+    does: 'Sessions: shared between application servers until logout.',
     run: async (nodes) => {
       const clients = await nodeRedis(nodes);
       const [here, there] = [await visitCounter(nodes, clients[0]), await visitCounter(nodes, clients[1])];
@@ -88,7 +88,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['@keyv/redis', 'keyv'],
-    does: 'Cache: single values and many at once, with a time to live.',
+    does: 'Cache: single and bulk reads and writes, with a TTL.',
     run: async (nodes) => {
       const [first, second] = keyvs(nodes, 'keyv');
       await first.set('a', { apples: 1 }, 60_000);
@@ -106,7 +106,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['cache-manager'],
-    does: 'Cache: what one server has computed, the other one finds.',
+    does: 'Cache: a value cached by one server is a hit on the other.',
     run: async (nodes) => {
       const [first, second] = keyvs(nodes, 'manager').map((store) => createCache({ stores: [store] }));
       let computed = 0;
@@ -119,7 +119,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['unstorage'],
-    does: 'Storage: items, their keys and their removal.',
+    does: 'Storage: set, get, list and remove items.',
     run: async (nodes) => {
       const [first, second] = nodes.ports.map((port) => {
         const storage = createStorage({ driver: redisDriver({ host, port, base: 'unstorage' }) });
@@ -136,7 +136,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['@fortedigital/nextjs-cache-handler'],
-    does: 'Cache of Next.js: a tag that is revalidated at one server takes its pages away from all.',
+    does: 'Next.js cache: revalidating a tag on one server invalidates its pages on all servers.',
     run: async (nodes) => {
       const [first, second] = (await nodeRedis(nodes)).map((client) =>
         createNextHandler({ client, keyPrefix: 'next:', timeoutMs: boundMs }),
@@ -158,7 +158,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['rate-limit-redis'],
-    does: 'Limiter: 40 requests at two servers at once are counted to 40, one by one.',
+    does: 'Rate limiter: 40 concurrent requests across two servers get the counts 1 to 40.',
     run: async (nodes) => {
       const stores = ioredis(nodes).map(
         (client) =>
@@ -180,7 +180,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['rate-limiter-flexible'],
-    does: 'Limiter: of 40 requests at two servers at once, exactly the 10 that are allowed pass.',
+    does: 'Rate limiter: with a limit of 10, exactly 10 of 40 concurrent requests pass.',
     run: async (nodes) => {
       const limiters = ioredis(nodes).map(
         (storeClient) => new RateLimiterRedis({ storeClient, points: 10, duration: 60 }),
@@ -199,7 +199,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['@upstash/redis'],
-    does: 'Redis by HTTP: values, pipelines and messages.',
+    does: 'Redis over HTTP: values, pipelines and pub/sub.',
     run: async (nodes) => {
       const [here, there] = upstash(nodes);
       await here.set('user', { name: 'Ada' }, { ex: 60 });
@@ -217,7 +217,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['@upstash/ratelimit'],
-    does: 'Limiter by HTTP: of 40 requests at two servers at once, exactly the 10 that are allowed pass.',
+    does: 'Rate limiter over HTTP: with a limit of 10, exactly 10 of 40 concurrent requests pass.',
     run: async (nodes) => {
       const limiters = upstash(nodes).map(
         (redis) =>
@@ -231,7 +231,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['@upstash/lock'],
-    does: 'Lock by HTTP: two servers never hold it at once.',
+    does: 'Lock over HTTP: two servers never hold it at once.',
     run: async (nodes) => {
       const room = new Room();
       await atBoth(upstash(nodes), 5, async (redis) => {
@@ -262,7 +262,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['redis-semaphore'],
-    does: 'Lock and semaphore: one holder at a time, or three.',
+    does: 'Mutex and semaphore: at most one and three holders, respectively.',
     run: async (nodes) => {
       const clients = ioredis(nodes);
       const bounds = { acquireTimeout: boundMs, lockTimeout: boundMs };
@@ -284,7 +284,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['@socket.io/redis-adapter', 'socket.io'],
-    does: 'Messages: what one server emits reaches the clients of the other, and each finds the sockets of both.',
+    does: 'Pub/sub: broadcasts reach clients on both servers, and either server can list all sockets.',
     run: async ({ ports, onEnd }) => {
       const chats = await Promise.all(ports.map((port) => openChat(() => new Redis({ host, port }), onEnd)));
       const [first, second] = chats;
@@ -299,7 +299,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['graphql-redis-subscriptions', 'graphql-subscriptions', 'graphql'],
-    does: 'Messages: who has subscribed at one server hears what the other publishes.',
+    does: 'Pub/sub: subscribers on one server receive messages published on the other.',
     run: async ({ ports, onEnd }) => {
       const open = (port: number): RedisPubSub => {
         const messages = new RedisPubSub({ connection: { host, port } });
@@ -387,7 +387,7 @@ test('packages for Redis do their job on two nodes, and docs/guides/compatible-p
     ),
   );
   if (rows.size < jobs.length) return;
-  const expected = `| package | job | sends |\n|---|---|---|\n${jobs.map((job) => rows.get(job)).join('')}`;
+  const expected = `| package | what is tested | commands used |\n|---|---|---|\n${jobs.map((job) => rows.get(job)).join('')}`;
   const text = readFileSync(page, 'utf8');
   if (process.argv.includes('--update')) {
     writeFileSync(
