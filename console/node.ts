@@ -3,7 +3,7 @@
 import { bytesOf, nameOf } from './key-names.ts';
 
 /** A busy node may be slow. The console's alarm (trouble.ts) reports an unreachable node much sooner than this timeout. */
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 /** The maximum number of commands in one request. */
 const commandsMax = 1_000;
 
@@ -34,7 +34,7 @@ export type Reply =
 
 /** Sends a request. Throws `Refusal`, `Absence`, or an `AbortError` if the caller aborts. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
-  const signal = init.signal ?? AbortSignal.timeout(patienceMs);
+  const signal = init.signal ?? AbortSignal.timeout(timeoutMs);
   let reply: Response;
   try {
     reply = await fetch(path, { cache: 'no-store', ...init, signal });

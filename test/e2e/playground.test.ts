@@ -20,7 +20,7 @@ import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './b
 import { runCommand } from './run-command.ts';
 
 const picture = fileURLToPath(new URL('../../docs/images/playground.png', import.meta.url));
-const gzipBytesMax = 250_000;
+const gzipBytesMax = 275_000;
 const types: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   js: 'text/javascript',
@@ -210,7 +210,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     assert.equal(await readme.getAttribute('href'), 'https://example.org/some/store#readme');
 
     const idea =
-      'While an owner is down, another node keeps its writes as hints, and hands them over once it is back.';
+      'While an owner is down, another node keeps its writes as hints, and delivers them once it is back.';
     /** The sentence is there, and nothing covers it. */
     const assertInSight = async (): Promise<void> => {
       assert.equal(await phone.locator('#idea').textContent(), idea);

@@ -236,7 +236,9 @@ test(
   async (context) => {
     const send = await startBoth(context);
     const differences: string[] = [];
-    for (const { name, syntax } of commands.filter(hasSubcommands)) {
+    // A Redis server has no `SENTINEL`: only a sentinel process does, and that has no `MULTI`.
+    const compared = commands.filter((command) => hasSubcommands(command) && command.name !== 'sentinel');
+    for (const { name, syntax } of compared) {
       const subcommands = syntax.replaceAll(/(?<=.)\[.*?\]+|<.*?>/g, '').match(/(?<=^\[?|\| )[A-Z-]+/g) ?? [];
       // Redis 7.2 has added or changed these.
       for (const subcommand of [...subcommands, 'HELP', 'UNKNOWN'].filter(

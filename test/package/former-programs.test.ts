@@ -54,9 +54,11 @@ async function compileAndRun(
 for (const release of releases.filter(({ commit }) => commits.includes(commit))) {
   const { commit } = release;
   test(`a program of ${commit} compiles and runs with the present library`, async (t) => {
-    await compileAndRun(t, commit, (folder) =>
-      cpSync(path.join(root, 'src/client'), path.join(folder, 'src/client'), { recursive: true }),
-    );
+    await compileAndRun(t, commit, (folder) => {
+      // The library hashes keys with the code in `src/core`.
+      for (const part of ['src/client', 'src/core'])
+        cpSync(path.join(root, part), path.join(folder, part), { recursive: true });
+    });
   });
 
   test(

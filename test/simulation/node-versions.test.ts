@@ -33,7 +33,7 @@ async function digestUnder(executable: string, jobs: number): Promise<string> {
   const program = path.join(repository, 'bin/mini-dynamo.mjs');
   const options = ['simulate', '--seed', `${seeds.from}`, '--seeds', `${seeds.count}`, '--jobs', `${jobs}`];
   const { stdout } = await run(executable, [program, ...options]);
-  return /all traces together ([0-9a-f]{16})/.exec(stdout)?.[1] ?? assert.fail(stdout);
+  return /digest of all traces ([0-9a-f]{16})/.exec(stdout)?.[1] ?? assert.fail(stdout);
 }
 
 /** The oldest supported Node; undefined, with the reason told, where there is none. */

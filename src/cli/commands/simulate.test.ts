@@ -1,4 +1,4 @@
-/** Runs the command on a plan that must fail: each node takes all others for dead. */
+/** Runs the command on a plan that must fail: the nodes hear nothing of each other at first, and do not try again for an hour. */
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -42,9 +42,9 @@ before(() => {
     quorum: { n: 3, r: 2, w: 2 },
     frailNodes: 0,
     faults: noFaults,
-    timing: { ...drawn.timing, heartbeatMs: 3_600_000, peerDownAfterMs: 1 },
+    timing: { ...drawn.timing, heartbeatMs: 3_600_000, peerDownAfterMs: 1, antiEntropyMs: 3_600_000 },
     partitions: 1,
-    conditions: healthyLink,
+    conditions: { ...healthyLink, lossPerMillion: 1_000_000 },
     workload: {
       ...drawn.workload,
       clients: 2,
@@ -65,7 +65,7 @@ after(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('mini-dynamo simulate', () => {
   test('a violated guarantee exits with 1 and prints the seed, the story and the command to reproduce it', () => {
-    const failed = simulate('--scenario', 'deaf.json', '--seeds', '2', '--jobs', '2');
+    const failed = simulate('--scenario', 'deaf.json', '--seeds', '2', '--jobs', '2', '--key', 'key-0');
     assert.equal(failed.status, 1, failed.stderr);
     assert.equal(failed.stdout, '');
     const [, seed = '', guarantee = ''] =
