@@ -21,23 +21,20 @@ export interface SummaryTable {
 
 /** Connections of the summary, or the nearest that was measured. */
 const connectionsWanted = 64;
-/** Share of the capacity at which latency is summed up, or the nearest. */
-const shareWanted = 0.7;
 
 /** Results of each server, and ratios of this store to others; empty where the sections for it are missing. */
 export function summaryOf(results: Results): readonly SummaryTable[] {
   const { concurrency, latency } = results.sections;
   if (concurrency === undefined) return [];
   const connections = nearest(concurrency.points, connectionsWanted);
-  const open = latency?.points.filter(({ runs }) => runs[0]?.offeredPerSecond !== undefined) ?? [];
-  const share = nearest(open, shareWanted);
+  const steady = latency?.points.filter(({ operation }) => operation === 'common rate') ?? [];
   const at = (server: string, operation: string): Point | undefined =>
     find(concurrency.points, { server, operation, at: connections });
   const names = new Map(results.servers.map(({ id, name }) => [id, name]));
   const rows = results.servers
     .filter(({ id }) => at(id, 'PUT') !== undefined)
     .map(({ id, name }) => {
-      const mixed = find(open, { server: id, operation: 'mix', at: share });
+      const mixed = steady.find(({ server }) => server === id);
       return {
         server: id,
         name,
@@ -58,7 +55,7 @@ export function summaryOf(results: Results): readonly SummaryTable[] {
       { server: undefined, name: `${names.get(ours) ?? ours} ÷ ${names.get(theirs) ?? theirs}`, cells },
     ];
   });
-  const percent = Math.round(share * 100);
+  const rate = `${numberText(steady[0]?.runs[0]?.offeredPerSecond ?? 0)} requests/s`;
   return [
     {
       columns: [
@@ -67,8 +64,8 @@ export function summaryOf(results: Results): readonly SummaryTable[] {
         `GET/s, ${connections} connections`,
         'CPU ms per 1,000 PUTs',
         'CPU ms per 1,000 GETs',
-        `p50 ms, open loop at ${percent} %`,
-        `p99 ms, open loop at ${percent} %`,
+        `p50 ms at ${rate}`,
+        `p99 ms at ${rate}`,
       ],
       rows,
     },
@@ -97,7 +94,7 @@ function countersOf({ servers, sections }: Results): SummaryTable {
   const titles = columns.map(
     ({ operation, at }) => `${operation}/s, ${at === 1 ? 'one key' : `${at.toLocaleString('en-US')} keys`}`,
   );
-  return { columns: ['changes that depend on what is there', ...titles], rows };
+  return { columns: ['atomic updates', ...titles], rows };
 }
 
 function jobsOf({ servers, sections }: Results): SummaryTable {

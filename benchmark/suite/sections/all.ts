@@ -48,6 +48,8 @@ export const sectionServers: Readonly<Partial<Record<SectionName, readonly Conte
 const recordBytes = 1_000;
 /** The open-loop rate, as a fraction of the server's own capacity: busy, but not overloaded. */
 const workloadShare = 0.7;
+/** A rate that every server holds on two cores, so that latencies are those of requests and not of a growing queue. */
+const commonPerSecond = 2_000;
 /** Fewer than elsewhere: 64 requests of a mebibyte would measure how memory is copied, and little else. */
 const sizesConnections = 16;
 /** The total size of the values of one length, so that large values have fewer keys. */
@@ -85,6 +87,13 @@ async function measureLatency(bench: Bench): Measured {
   });
   const closed = await measureAlternately(bench, plans, rounds);
   const points: Point[] = [...closed];
+  const steady = plans.map((plan, index): PointPlan => {
+    const pace = { kind: 'open', perSecond: commonPerSecond } as const;
+    const capacity = Math.max(commonPerSecond, ...closed.slice(index, index + 1).map(capacityOf));
+    const spec = { ...plan.spec, durationMs: 2 * bench.profile.openRunMs, pace };
+    return { ...plan, operation: 'common rate', at: commonPerSecond / capacity, spec };
+  });
+  points.push(...(await measureInTurns(bench, steady, rounds)));
   for (const share of capacityShares) points.push(...(await measureOpen(bench, plans, closed, share)));
   return { points, settings: { ...usualSettings(bench), operations: 'half reads, half updates' } };
 }
