@@ -93,7 +93,7 @@ async function measureLatency(bench: Bench): Measured {
     const spec = { ...plan.spec, durationMs: 2 * bench.profile.openRunMs, pace };
     return { ...plan, operation: 'common rate', at: commonPerSecond / capacity, spec };
   });
-  points.push(...(await measureInTurns(bench, steady, rounds)));
+  points.push(...(await measureAlternately(bench, steady, rounds)));
   for (const share of capacityShares) points.push(...(await measureOpen(bench, plans, closed, share)));
   return { points, settings: { ...usualSettings(bench), operations: 'half reads, half updates' } };
 }
