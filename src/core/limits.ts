@@ -1,20 +1,22 @@
 /**
  * Limits that several layers share; most layers have a file such as `storage-limits.ts` for their own limits.
- * Every queue, retry, batch, frame and cache has its limit in one of these files. Operators may change the
- * limits of `config.ts`.
+ * Every queue, retry, batch, frame and cache has its limit in one of these files. The limits that operators can change are in `config.ts`.
  */
 
 const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const limits = {
-  /** Maximum key length. With percent-encoding a key still fits into a request line (16 KiB headers). */
+  /** Maximum key length. Even when percent-encoded, such a key fits within the 16 KiB limit on HTTP headers. */
   keyBytesMax: 4 * kibibyte,
   /** Space in an internode frame in addition to the value: header, key, actor and content type. */
   frameOverheadBytes: 64 * kibibyte,
-  /** Larger frames are sent in pieces of this length, with other frames between them: a millisecond on a network of 1 Gbit/s. */
+  /**
+   * Larger frames are split into fragments of this length, so that other frames can be sent in between. One fragment takes a millisecond at
+   * 1 Gbit/s.
+   */
   peerPieceBytes: 128 * kibibyte,
-  /** Bytes of a new connection that identify its protocol: more than the longest command name, or the scheme of a URL. */
+  /** Maximum bytes inspected to detect the protocol of a new connection. This exceeds the longest command name or URL scheme. */
   firstBytesMax: 64,
   /** A peer connection has this long to complete its handshake. */
   handshakeTimeoutMs: 5_000,
@@ -22,46 +24,53 @@ export const limits = {
   peerPresentMs: 3_000,
   /** The initial limit on client requests in flight, before a node has measured their latency. */
   admissionLimitStart: 256,
-  /** Minimum limit on client requests in flight: enough to share one fsync of a slow disk. */
+  /** Minimum limit on client requests in flight: enough for a useful group commit on a slow disk. */
   admissionLimitMin: 32,
   /** Maximum limit on client requests in flight. Together with `admissionQueueMax` it makes up `requestsInFlightMax`. */
   admissionLimitMax: 4_096,
-  /** An average latency below this is no sign of overload: a batch of writes, or other work on the machine, takes as long. */
+  /** An average latency below this does not count as overload, since one batch of writes or other work on the machine can cause it. */
   admissionTargetMsMin: 40,
-  /** Partitions of one cluster: the placement table is in memory and travels as one message. */
+  /** Maximum partitions in a cluster. The placement table must fit in memory and in one message. */
   partitionsMax: 1 << 16,
-  /** Members of one cluster: with more, a connection for each pair would cost too much. */
+  /** Maximum members in a cluster. With more, a full mesh of connections would cost too much. */
   membersMax: 256,
-  /** Key prefixes with their own home region: each record is compared with all of them. */
+  /** Maximum number of key prefixes with their own home region. It is small because each record's key is compared with all of them. */
   homesMax: 64,
-  /** Bytes of one group commit: one write and one fsync. A larger entry is written alone, so that small entries need not wait for it. */
+  /**
+   * Maximum bytes in a group commit (one write, one fsync). A larger entry is written alone, so that small entries need not wait for it.
+   */
   batchBytesMax: 1 * mebibyte,
-  /** Tombstone GC watermarks (floors) in one message: 10 KiB. */
+  /** Maximum tombstone GC watermarks (floors) in one message. They take 10 KiB. */
   floorsPerMessage: 1_024,
-  /** Index slots that are read per time slice to compute the Merkle hash of a range: about a millisecond. */
+  /** Index slots that are read per time slice to compute the Merkle hash of a range. Reading them takes about a millisecond. */
   treeSlotsPerTurn: 16_384,
-  /** Versions in one list, not counting extra versions that share its last token: 28 bytes each on the wire. */
+  /**
+   * Maximum versions in one page of `listVersions`, at 28 bytes each on the wire. A page may exceed it to include all versions of its last
+   * token.
+   */
   treeVersionsMax: 4_096,
-  /** Hint bytes for one unreachable replica, and in total. Anti-entropy repairs the writes that get no hint. */
+  /** Maximum bytes of hints stored for one unreachable replica, and for all replicas. Anti-entropy repairs the writes that get no hint. */
   hintBytesPerTargetMax: 256 * mebibyte,
   hintBytesMax: 1024 * mebibyte,
   hintReplayBatchMax: 1_024,
-  /** Replies up to this size measure the latency of a peer; larger replies measure its bandwidth. */
+  /** Replies up to this size are used to estimate a peer's latency. The time that larger replies take reflects bandwidth instead. */
   sampledReplyBytesMax: 16 * kibibyte,
-  /** Token ranges in one anti-entropy request for Merkle hashes or version lists: 4 KiB. */
+  /** Maximum token ranges in one anti-entropy request for Merkle hashes or version lists. They take 4 KiB. */
   treeRangesPerRequest: 256,
-  /** Versions in one reply: 80 KiB. */
+  /** Maximum versions listed in one anti-entropy reply. They take 80 KiB. */
   treeVersionsPerReply: 4_096,
-  /** Records that one request asks for by their tokens: 8 KiB of request. */
+  /** Maximum tokens in one anti-entropy request for records. They take 8 KiB. */
   treeTokensPerRequest: 1_024,
   /**
-   * How many first key segments (key-branch.ts) an index keeps by name, and the maximum length of a name. Further segments are known
-   * only by a hash. The console shows a thousand per database, so this is enough for several databases.
+   * The maximum number and length of the top-level key prefixes (key-branch.ts) that an index stores as text. For other prefixes it stores
+   * only a hash. The web console shows a thousand prefixes per database, so this is enough for several databases.
    */
   branchesMax: 4_096,
   branchBytesMax: 255,
-  /** Maximum wait of a request in any per-key queue. It allows for a slow command ahead of it; by then most clients have given up. */
+  /**
+   * Maximum wait of a request in any per-key queue. This is long enough to wait out a slow command, and longer than most clients' timeouts.
+   */
   queueWaitMsMax: 30_000,
-  /** Keys in one message between nodes: a full pipeline, and about a tenth of a millisecond for the receiver. */
+  /** Maximum keys per internode message. It fits a full client pipeline, and takes the receiver about 0.1 ms to process. */
   keysAtOnceMax: 128,
 } as const;

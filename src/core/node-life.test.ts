@@ -64,12 +64,12 @@ describe('an incarnation that connects', () => {
   });
 
   test('is described by both numbers, and the description says if the log caused the refusal', () => {
-    assert.equal(describeLife(known), 'incarnation 7 (life 1f3a09bc)');
-    assert.equal(describeLife({ incarnation: 1, life: 10 }), 'incarnation 1 (life 0000000a)');
-    assert.equal(describeKnownLife(known, claim(6, 1)), 'incarnation 7 (life 1f3a09bc)');
+    assert.equal(describeLife(known), 'incarnation 7 (id 1f3a09bc)');
+    assert.equal(describeLife({ incarnation: 1, life: 10 }), 'incarnation 1 (id 0000000a)');
+    assert.equal(describeKnownLife(known, claim(6, 1)), 'incarnation 7 (id 1f3a09bc)');
     assert.match(
       describeKnownLife(known, claim(8, 1)),
-      /7 \(life 1f3a09bc\), whose log has entries that this disk lacks/,
+      /7 \(id 1f3a09bc\), whose log has entries that this disk lacks/,
     );
   });
 });

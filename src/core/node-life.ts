@@ -81,12 +81,12 @@ export function isGeneration(text: string): boolean {
   return /^[a-z0-9]{1,32}$/.test(text);
 }
 
-/** For messages: `incarnation 7 (life 1f3a09bc)`. */
+/** For messages: `incarnation 7 (id 1f3a09bc)`. */
 export function describeLife({ incarnation, life }: NodeLife): string {
-  return `incarnation ${incarnation} (life ${life.toString(16).padStart(8, '0')})`;
+  return `incarnation ${incarnation} (id ${life.toString(16).padStart(8, '0')})`;
 }
 
-/** Describes the known incarnation that caused the refusal of `claimed`: `incarnation 7 (life 1f3a09bc), whose log …`. */
+/** Describes the known incarnation that caused the refusal of `claimed`: `incarnation 7 (id 1f3a09bc), whose log …`. */
 export function describeKnownLife(known: NodeLife, claimed: NodeLife): string {
   const isLog = claimed.incarnation > known.incarnation;
   return describeLife(known) + (isLog ? ', whose log has entries that this disk lacks' : '');

@@ -215,7 +215,7 @@ function plainWriteOf(
   // A write after a read is a `touch`, which keeps the value's bytes.
   const version = read?.kind === 'found' ? read.version : undefined;
   const content = version ?? change;
-  assert('value' in content && change.kind !== 'keep', 'a plain write has a short value');
+  assert('value' in content && change.kind !== 'keep', 'expected an inline value in a plain write');
   const [{ value, contentType }, { expiresAtMs }, writtenAs] = [content, change, version?.dot];
   return writeFor({ key, client, context, value, contentType, expiresAtMs, writtenAs }, onOutcome);
 }

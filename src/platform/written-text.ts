@@ -11,7 +11,7 @@ export function decodeWrittenText(bytes: Uint8Array): string {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (error) {
-    throw new Error(`it is no ${encoding.toUpperCase()} text; save it as UTF-8`, { cause: error });
+    throw new Error(`it is not valid ${encoding.toUpperCase()}; save it as UTF-8`, { cause: error });
   }
 }
 

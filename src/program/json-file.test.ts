@@ -35,7 +35,7 @@ test('a file has the same content in each encoding of an editor', async () => {
 test('text of another encoding is refused, not guessed', async () => {
   await assert.rejects(read(Buffer.from('{"zone":"Köln"}', 'latin1')), {
     code: 'CONFIG_INVALID',
-    message: /file\.json cannot be read: it is no UTF-8 text; save it as UTF-8\nA hint\./,
+    message: /file\.json cannot be read: it is not valid UTF-8; save it as UTF-8\nA hint\./,
   });
 });
 

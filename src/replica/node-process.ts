@@ -302,7 +302,7 @@ export class NodeProcess {
       const next = await beginNextLife(identity, this.#store, known);
       if (this.#isStopping) return;
       await this.#serveAs(next);
-      observer.log('info', 'node.restarted', `serves again as ${describeLife(next.self)}`, {
+      observer.log('info', 'node.restarted', `the node is serving again, as ${describeLife(next.self)}`, {
         incarnation: next.incarnation,
       });
     } catch (error) {

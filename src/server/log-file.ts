@@ -15,7 +15,7 @@ export class LogFile {
   readonly #toStandardError = lineWriter(process.stderr);
   #descriptor = standardError;
 
-  /** `usualPath` is the file that `up` gives to a node, for systems without `/proc`. */
+  /** `usualPath` is the file to which `mini-dynamo up` redirects standard error. It is the fallback on systems without `/proc`. */
   constructor(usualPath: string) {
     this.#path = pathOfStandardError(usualPath);
   }

@@ -45,7 +45,8 @@ test('a founder that comes back at another address is told to change the list', 
   const data = await dataOfSecond(t);
   await assert.rejects(startNode({ join: three, data, addr: '240.0.0.9:9001' }), {
     code: 'CONFIG_INVALID',
-    message: /has the data of n2, the instance at join\[1\], and this one is at 240\.0\.0\.9:9001: put that/,
+    message:
+      /belongs to n2, whose address is join\[1\], but this instance is at 240\.0\.0\.9:9001\. Set join\[1\] to/,
   });
 });
 

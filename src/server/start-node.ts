@@ -150,8 +150,8 @@ async function placeInCluster(
   const former = founders.findIndex((_, index) => idOfFounder(index) === state?.nodeId);
   if (former >= 0) {
     throw invalid(
-      `${dataDirectory} has the data of ${idOfFounder(former)}, the instance at join[${former}], and this one is at ` +
-        `${formatAddress(own)}: put that address in its place, for all instances`,
+      `${dataDirectory} belongs to ${idOfFounder(former)}, whose address is join[${former}], but this instance is at ` +
+        `${formatAddress(own)}. Set join[${former}] to ${formatAddress(own)} on all instances`,
     );
   }
   const probed = await firstAnswering(founders);

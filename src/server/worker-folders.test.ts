@@ -60,7 +60,7 @@ test('workers can be added only if keys have copies on other members', async () 
   await check(3, true);
   await assert.rejects(check(3, false), {
     code: 'CONFIG_INVALID',
-    message: /was made with 2 workers, not 3; where each key has one copy/,
+    message: /was created with 2 workers, not 3\. With n=1 the worker count cannot grow/,
   });
   await check(2, false);
 });

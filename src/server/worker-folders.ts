@@ -6,8 +6,8 @@
  *   <data-dir>/worker-2/      worker 2
  *   <data-dir>/workers.pid    the pid of the main process (`pid-file.ts`)
  *
- * The folders therefore show the previous number of workers. The records of a removed worker would never be read, so the node
- * refuses to start instead of losing them silently.
+ * The folders therefore show the previous number of workers. If the worker count is lowered and a surplus folder has data, the node refuses
+ * to start, since those records would never be read.
  */
 
 import { mkdir } from 'node:fs/promises';
@@ -49,9 +49,9 @@ export async function checkWorkerFolders(folders: WorkerFolders): Promise<void> 
   if (before >= workers) return;
   throw new StoreError(
     'CONFIG_INVALID',
-    `${dataDirectory} was made with ${counted(before)}, not ${workers}; where each key has one copy ` +
-      '(n is 1) the number must stay, since keys would be missing until they have moved. ' +
-      'Start with that number, or with another --data-dir.',
+    `${dataDirectory} was created with ${counted(before)}, not ${workers}. With n=1 the worker count cannot grow, ` +
+      'because keys would be unreadable during rebalancing. ' +
+      `Start with ${counted(before)}, or with another --data-dir.`,
   );
 }
 

@@ -82,9 +82,9 @@ test('a node on an older copy of its disk says so, takes a new incarnation, and 
   const log = await serveUntilNoticed(3);
   assert.match(
     log,
-    /lost or set back to an older copy: this is incarnation 2 \(life \w{8}\), but n\d has met incarnation 2 /,
+    /lost or set back to an older copy: this is incarnation 2 \(id \w{8}\), but n\d has met incarnation 2 /,
   );
-  assert.match(log, /serves again as incarnation 3/);
+  assert.match(log, /is serving again, as incarnation 3/);
 });
 
 test('a copy of a node beside the original is kept out, and exits with a message that names both', async () => {
@@ -104,7 +104,7 @@ test('a copy of a node beside the original is kept out, and exits with a message
   assert.equal(code, 1, stderr);
   assert.match(
     stderr,
-    /another process runs as n1: this process is incarnation 2 \(life \w{8}\), but n\d has seen incarnation 1 \(life \w{8}\)\./,
+    /another process runs as n1: this process is incarnation 2 \(id \w{8}\), but n\d has seen incarnation 1 \(id \w{8}\)\./,
   );
   assert.equal(await incarnationOf('n1'), original);
   await put('n1', 'the original serves');
@@ -126,6 +126,6 @@ test("a copy made during the node's last run is detected by its shorter log", as
   const log = await serveUntilNoticed(incarnation + 2);
   assert.match(
     log,
-    /set back to an older copy: this is incarnation \d+ \(life \w{8}\), but n\d has met incarnation \d+ \(life \w{8}\), whose log has entries that this disk lacks/,
+    /set back to an older copy: this is incarnation \d+ \(id \w{8}\), but n\d has met incarnation \d+ \(id \w{8}\), whose log has entries that this disk lacks/,
   );
 });

@@ -74,7 +74,7 @@ test('a password in another encoding is refused, and no user is added', async ()
   const before = await readFile(config, 'utf8');
   const input = Buffer.from('caf\xe9\n', 'latin1');
   const { code, stderr } = await runCommand(['user', 'add', 'ops', '--admin', '--into', config], { input });
-  assert.equal(stderr, 'The password cannot be read: it is no UTF-8 text; save it as UTF-8\n');
+  assert.equal(stderr, 'The password cannot be read: it is not valid UTF-8; save it as UTF-8\n');
   assert.equal(code, 2);
   assert.equal(await readFile(config, 'utf8'), before);
   // The command that is printed is for the same file.

@@ -61,8 +61,11 @@ test('why reports that the repaired copy came by anti-entropy, and the other cop
 });
 
 test('repair and compact work on a healthy cluster and say so', async () => {
-  assert.match(await succeeds('repair'), /^n1: 256 partitions with n2: nothing differed$/m);
-  assert.match(await succeeds('repair', '--key', 'key 7'), /^n2: 1 partition with n3: nothing differed$/m);
+  assert.match(await succeeds('repair'), /^n1: compared 256 partitions with n2: nothing differed$/m);
+  assert.match(
+    await succeeds('repair', '--key', 'key 7'),
+    /^n2: compared 1 partition with n3: nothing differed$/m,
+  );
   assert.match(await succeeds('compact', 'n1'), /^n1: the log takes [\d.]+ KiB, previously [\d.]+ KiB$/m);
   const refused = await run('repair', 'n1', '--partition', '100000');
   assert.equal(refused.code, 1);

@@ -156,7 +156,7 @@ test('when the parent process is killed the workers exit, and the next start has
 test('another number of workers is refused while each key is on one of them', async () => {
   const refusals: readonly (readonly [workers: string, message: RegExp])[] = [
     ['1', /worker-2 holds the records of worker 2, which would be ignored with only one worker/],
-    ['3', /was made with 2 workers, not 3; where each key has one copy/],
+    ['3', /was created with 2 workers, not 3\. With n=1 the worker count cannot grow/],
   ];
   for (const [workers, message] of refusals) {
     const { code, stderr } = await serve(workers).result;

@@ -55,7 +55,9 @@ async function init(folder: string, words: readonly string[], options: InitOptio
   const hosts = options.san.map(parseHost);
   if (options.renew === true) {
     const renewed = await renewCertificates(folder, words, hosts);
-    say('The new certificates are valid for a year. Install them; no node restarts:\n');
+    say(
+      'The new certificates are valid for a year. Install them with these commands; no restart is needed:\n',
+    );
     for (const machine of renewed) sayInstall(folder, machine, []);
     return;
   }

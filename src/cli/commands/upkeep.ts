@@ -74,8 +74,13 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
   const bytes = (await wireBytes(node)) - before;
   for (const { id, partitions, state, pulled, pushed } of peers) {
     if (state !== 'done') continue;
-    const found = pulled + pushed === 0 ? 'nothing differed' : `fetched ${pulled}, sent ${pushed}`;
-    say(`${node.name}: ${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with ${id}: ${found}`);
+    const found =
+      pulled + pushed === 0
+        ? 'nothing differed'
+        : `fetched ${pulled} ${pulled === 1 ? 'record' : 'records'}, sent ${pushed}`;
+    say(
+      `${node.name}: compared ${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with ${id}: ${found}`,
+    );
   }
   say(`${node.name}: ${formatBytes(bytes)} over the wire`);
   return peers

@@ -9,7 +9,10 @@ export class NackError extends StoreError {
 
   /** `CLAIMED`: a higher promise or version exists. `AGREED`: the key is under consensus, and accepts no plain writes. */
   constructor(code: 'CLAIMED' | 'AGREED', { wallMs, counter, actor }: Dot) {
-    const why = code === 'CLAIMED' ? 'a later attempt to update the key' : 'the key is under consensus';
+    const why =
+      code === 'CLAIMED'
+        ? 'preempted by a higher ballot or version of the key'
+        : 'the key is under consensus';
     super(code, `${why}: ${wallMs}-${counter}-${actor}`, { retryable: true });
     this.name = 'NackError';
     this.dot = { wallMs, counter, actor };

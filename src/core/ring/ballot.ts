@@ -6,11 +6,11 @@
 import type { NodeId } from '../config.ts';
 import type { ClusterRecord } from './cluster-record.ts';
 
-/** The greater round wins, then the greater node. */
+/** Ballots are ordered by round, then by node id, then by incarnation. */
 export interface Ballot {
   readonly round: number;
   readonly node: NodeId;
-  /** The incarnation of the node. It keeps ballots unique if the node forgets its rounds. */
+  /** The incarnation of the node. It keeps ballots unique if a restarted node reuses a round number. */
   readonly incarnation: number;
 }
 
@@ -46,7 +46,7 @@ export function acceptedIn(vote: Vote | undefined, proposal: Proposal): Vote | u
 /** A voter that replies to a proposer, and the disk that stores its vote. */
 export interface Voter {
   readonly id: NodeId;
-  /** The generation of its disk. */
+  /** The generation (id) of its disk, which changes when the disk is replaced. */
   readonly disk: string;
   /** Whether this is the first disk of the node. */
   readonly isFirstDisk: boolean;
@@ -61,7 +61,7 @@ export function isEntitled({ members }: ClusterRecord, { id, disk, isFirstDisk }
   return known === '' ? isFirstDisk : known === disk;
 }
 
-/** Whether the votes of these voters are enough: a majority of the entitled members, or all of them. */
+/** Whether the replies form a quorum: either all voters replied, or the replies that count (`isEntitled`) are a majority of all voters. */
 export function isMajority(
   record: ClusterRecord,
   voters: readonly NodeId[],

@@ -7,7 +7,9 @@
 
 import type { OtherRegion } from './regions.ts';
 
-/** The id of a cluster that starts at a compatibility level with ids (`NodeConfig.foundingLevel`). Only simulated clusters do that. */
+/**
+ * The id of a cluster that starts at a compatibility level that supports ids (`NodeConfig.foundingLevel`). Only simulated clusters do that.
+ */
 export const presetClusterId = '0'.repeat(32);
 
 /** 32 hexadecimal digits. `below` is `Random.below`. */
@@ -21,8 +23,8 @@ export function isClusterId(text: string): boolean {
 }
 
 /**
- * Whether a peer has the expected cluster id: the id of its region, or else this node's id. Two nodes
- * without an id pass, and so does any node of a region whose id is not known yet.
+ * Whether a peer has the expected cluster id: that of its region if it is in another region, and otherwise this node's cluster id. The
+ * check also passes if neither node has a cluster id, or if the id of the peer's region is not known yet.
  */
 export function isExpectedCluster(
   claimed: string | undefined,

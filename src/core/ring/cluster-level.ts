@@ -15,7 +15,7 @@ export const firstLevel = 1;
 /** The latest level that this release supports. */
 export const latestLevel = 5;
 
-/** The first level with each feature that earlier releases can't read or answer. */
+/** For each feature that earlier releases don't understand, the lowest level at which it may be used. */
 export const levelFor = {
   /** The cluster record names removed members that may come back. */
   removedMembers: 2,
@@ -29,19 +29,21 @@ export const levelFor = {
   transactions: 3,
   /** The cluster record names other regions. */
   regions: 3,
-  /** The fast path: an accept without a prepare, which replicas take only if they hold its base version. */
+  /**
+   * The fast path: a Paxos accept without a prepare. A replica accepts it only if it holds the version that the update was computed from.
+   */
   fastPath: 4,
   /** Records have tagged optional fields, such as the time at which their value was written. */
   recordFields: 5,
-  /** Checkpoints have format 3, with the expiry and the first segment (branch) of each key. */
+  /** Checkpoints have format 3, with the expiry and the top-level prefix (branch) of each key. */
   wideCheckpoints: 5,
-  /** Replicas filter key listings by prefix, and can list the first segments of their keys. */
+  /** Replicas filter key listings by prefix, and can list the top-level prefixes of their keys. */
   keyFilters: 5,
-  /** Hints of plain writes are replayed to a quorum, and promises carry the eviction cutoff. */
+  /** Hints of plain writes are replayed to a quorum, and Paxos promises carry the cache eviction cutoff. */
   lateWrites: 5,
   /** The cluster record has a random id, which nodes compare before anything else. */
   clusterIds: 5,
-  /** Nodes store their latest confirmed timestamp, and heartbeats carry it while it lies ahead of the clocks. */
+  /** Nodes store their latest confirmed timestamp, and heartbeats carry it while it is ahead of the wall clocks. */
   confirmedTimestamps: 5,
   /** Heartbeats say which node is reported to Redis Sentinel clients as the master. */
   naming: 5,

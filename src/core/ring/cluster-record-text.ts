@@ -28,7 +28,7 @@ import type { FormerRegion, OtherRegion, PrefixHome, RegionNode, Regions } from 
 type Fields = ReadonlyMap<string, unknown>;
 type Owners = ClusterRecord['owners'];
 
-/** Equal records have equal texts. */
+/** Serializes a record canonically: equal records give identical JSON. */
 export function recordText(record: ClusterRecord): string {
   const {
     version,

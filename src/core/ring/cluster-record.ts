@@ -2,15 +2,14 @@
  * The cluster record is the ring configuration: the members, and the owners of each partition. Each version is chosen by consensus.
  *
  * Version 1, the founding record, is derived from the nodes file (nodes.json) alone. Every later version is made from its predecessor
- * by a function in this file. Until some version changes the members, the nodes file still defines them, and they can be edited there
+ * by a function in this file. Until the first online membership change, the nodes file still defines the members, and it can be edited
  * while all nodes are stopped.
  *
- * A change of owners takes two versions (joint consensus). The first lists the next owners beside the current owners. While the
- * pending owners fetch their records, every request needs a quorum in both sets (`Holders`). The second version keeps only the
- * next owners.
+ * A change of owners takes two versions (joint consensus). The first lists the next owners beside the current owners. While the next owners
+ * fetch their records, every request needs a quorum in both sets (`Holders`). The second version keeps only the next owners.
  *
- * Membership changes are staged first, as wishes (`MemberWish`). `planOf` previews the moves that they need, and `applied` starts
- * exactly these moves.
+ * Membership changes are first staged without taking effect (`MemberWish`). `planOf` previews the moves that they need, and `applied`
+ * starts exactly these moves.
  *
  * A removed member may merely be unreachable, and may have the only copy of acknowledged writes. So the record keeps its name for a
  * while (the member is "awaited"). If it comes back, it is admitted, hands over its data, and exits.
@@ -50,9 +49,9 @@ type Owners = readonly (readonly NodeId[])[];
 
 export interface ClusterRecord {
   readonly version: number;
-  /** See `cluster-id.ts`; absent until all members have been connected at a level with ids. */
+  /** See `cluster-id.ts`; absent until all members have been connected at a compatibility level that supports cluster ids. */
   readonly id?: string;
-  /** The fingerprint of the founding placement. Clusters from equal nodes files have the same fingerprint. */
+  /** The fingerprint of the cluster's initial placement. Clusters created from identical nodes files have the same fingerprint. */
   readonly founding: number;
   /** The compatibility level; see `cluster-level.ts`. */
   readonly level: number;
@@ -69,11 +68,13 @@ export interface ClusterRecord {
   };
   /** Removed members that may come back to hand over their records. They own nothing, and have no vote. */
   readonly removed?: readonly ClusterMember[];
-  /** Settings that a command has changed. They override the nodes files. */
+  /** Settings that an operator has changed at runtime. They override the settings in each node's nodes file. */
   readonly settings?: SharedSettings;
   /** Other regions, and the home regions of keys; absent if this cluster is the only region. */
   readonly regions?: Regions;
-  /** Kept after the cluster has dropped all other regions: its active-active keys, and the regions that must still be notified. */
+  /**
+   * Kept after all other regions were removed. It lists the active-active prefixes, and the removed regions that must still be notified.
+   */
   readonly lastRegions?: Regions;
 }
 
@@ -83,10 +84,10 @@ export const foundingVersion = 1;
 /** The part of a record that doesn't come from the nodes file. */
 export type RecordHead = Pick<ClusterRecord, 'version' | 'id' | 'level' | 'settings'>;
 
-/** Greater than the number of versions that members could choose during a network partition. */
+/** How far a forced recovery advances the version: more than the versions that the lost members could choose while unreachable. */
 const versionsAhead = 1_024;
 
-/** Greater than the number of nodes in a cluster, several times over. */
+/** Maximum length of `Regions.formerNodes`: several times the maximum cluster size. */
 const formerNodesMax = 1_024;
 
 /** Maximum number of partitions listed in an error message. */
@@ -97,7 +98,7 @@ export interface Plan {
   /** The version of the record for which the plan was made. */
   readonly version: number;
   readonly owners: Owners;
-  /** Number of partition copies that get another owner, and number of all copies. */
+  /** The number of partition replicas that change owner (`moving`), out of all partition replicas (`copies`). */
   readonly moving: number;
   readonly copies: number;
   readonly members: readonly {
@@ -112,7 +113,7 @@ export interface Plan {
 /** The number of nodes that must store a write, and whether fallbacks may stand in for its owners. */
 export type WriteRules = Pick<NodeConfig, 'quorum' | 'quorumMode'>;
 
-/** The record that follows from a nodes file. Nodes with equal files make equal records. */
+/** Derives a record from a nodes file. Nodes with identical files derive identical records. */
 export function foundingRecord(
   members: readonly (Member & Pick<ClusterMember, 'address' | 'clients'>)[],
   {
@@ -155,7 +156,7 @@ export function canDecide(record: Pick<ClusterRecord, 'owners'>, isUp: (id: Node
   return voters.filter(isUp).length > voters.length / 2;
 }
 
-/** Adds members that own nothing yet. A node may ask again: existing members only get a new address. */
+/** Adds members that own nothing yet. A join may be repeated: for an existing member, only the addresses are updated. */
 export function joined(record: ClusterRecord, joining: readonly ClusterMember[]): ClusterRecord {
   const added = joining.filter(({ id }) => !record.members.some((member) => member.id === id));
   if (added.length === 0) {
@@ -242,7 +243,7 @@ export function planOf(record: ClusterRecord, rules: WriteRules): Plan {
   );
 }
 
-/** Members that own more partitions in `next` than now. */
+/** Members that own some partition in `next` that they don't own now. */
 export function gaining(
   { owners }: Pick<ClusterRecord, 'owners'>,
   next: Pick<ClusterRecord, 'owners'>,
@@ -294,7 +295,8 @@ export function namedPartitions(partitions: readonly number[]): string {
 
 /**
  * How many former owners a pending owner must fetch from to get every acknowledged write, every version that a read has returned, and
- * every chosen consensus version. Even with fewer than n owners now, there may have been n when these were written.
+ * every chosen consensus version. The result is based on n even if there are fewer owners now, since there may have been n when the data
+ * was written.
  */
 export function sourcesNeeded(owners: number, { n, r, w }: QuorumSettings): number {
   return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);
@@ -371,7 +373,7 @@ export function awaitedNoMore(record: ClusterRecord, id: NodeId): ClusterRecord 
   );
 }
 
-/** The record with the removed members that are still awaited. */
+/** Keeps only those entries of `removed` for which `isAwaited` is true. */
 function withRemoved(record: ClusterRecord, isAwaited: (member: ClusterMember) => boolean): ClusterRecord {
   const { removed = [], ...rest } = record;
   const awaited = removed.filter(isAwaited);
@@ -444,7 +446,7 @@ export function withoutRegions(record: ClusterRecord, lastRegions: Regions): Clu
   return { ...withRegions(record, undefined), lastRegions };
 }
 
-/** The regions of a cluster, or `lastRegions` after it has dropped them. */
+/** The cluster's multi-region configuration, or `lastRegions` if the other regions were removed. */
 export function knownRegions({
   regions,
   lastRegions,
@@ -452,13 +454,13 @@ export function knownRegions({
   return regions ?? lastRegions;
 }
 
-/** Changes the home regions of keys, even while owners change. */
+/** Changes the home regions of keys. This is allowed even during a change of owners. */
 export function withHomes(record: ClusterRecord, homes: readonly PrefixHome[]): ClusterRecord {
   const { regions } = record;
   return regions === undefined ? record : { ...withNextVersion(record), regions: { ...regions, homes } };
 }
 
-/** Marks this region as dropped by another region, even while its owners change. */
+/** Marks this region as removed by another region. This is allowed even during a change of owners. */
 export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
   const { regions } = record;
   if (regions === undefined) return record;
@@ -466,8 +468,8 @@ export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
 }
 
 /**
- * Keeps the names of leaving members: other regions may still send back records that these members wrote for
- * keys that have their home in this region.
+ * Remembers the ids of members that have left. Other regions may still send back records that these members wrote, and those must be
+ * recognized as writes of this region.
  */
 export function withFormerNodes(before: ClusterRecord, record: ClusterRecord): ClusterRecord {
   const { regions } = record;
@@ -484,12 +486,12 @@ export function knownIn({ members, removed = [] }: ClusterRecord): readonly Node
   return [...members, ...removed].map(({ id }) => id);
 }
 
-/** The next version with unchanged content, in which new disks can be recorded. */
+/** Increments the version and changes nothing else. A new version is needed, for example, to record replaced disks. */
 export function withNextVersion(record: ClusterRecord): ClusterRecord {
   return { ...record, version: record.version + 1 };
 }
 
-/** Names the current disks of members, where they are known. A nodes file names no disks. */
+/** Records the members' current disk ids, where known. A record that is still derived from the nodes file has no disk ids. */
 export function withDisks(record: ClusterRecord, diskOf: (id: NodeId) => string | undefined): ClusterRecord {
   if (record.followsFile) return record;
   const members = record.members.map((member) => ({ ...member, disk: diskOf(member.id) ?? member.disk }));

@@ -51,10 +51,10 @@ export class Homes {
   /** In order of length, longest first. */
   #prefixes: readonly EntryHome[] = [];
   #mustClearPromises = false;
-  /** Whether keys are moving from here to another region, which must find all acknowledged updates on their replicas. */
+  /** Whether keys are moving from here to another region, which must find all acknowledged updates on the replicas here. */
   isGivingKeys = false;
   #hasToFetch = false;
-  /** Regions whose keys are moving here, each with the latest timestamp of these keys. */
+  /** Regions whose keys are moving here, each with an upper bound on the timestamps of its updates to these keys. */
   formerHomes: ReadonlyMap<string, number> = new Map();
 
   /** `members` are the members of this region, including removed ones. */
@@ -88,7 +88,7 @@ export class Homes {
     this.#hasToFetch = coming.length > 0;
   }
 
-  /** The home region of a record. A key in a key group has the home region of the group's record. */
+  /** The home region of a stored record. A key group is stored as one record, so all its keys have that record's home region. */
   of(key: KeyBytes): Home {
     const regions = this.#regions;
     // A hot path, and most clusters have a single region.

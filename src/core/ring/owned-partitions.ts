@@ -6,7 +6,7 @@ import { holdersIn, type PlacementTable } from './placement.ts';
 export interface OwnedPartition {
   readonly partition: number;
   /**
-   * The other owners that may have records that this node lacks: the former owners while the partition moves.
+   * The other owners that may have records that this node lacks. While the partition moves, these are its former owners.
    */
   readonly others: readonly NodeId[];
   /** Number of owners; while the partition moves, the number of former owners. */
@@ -34,8 +34,8 @@ export function ownedPartitions(placement: PlacementTable, self: NodeId): OwnedP
 }
 
 /**
- * For each other owner, current or pending, the partitions that the node owns too. Nodes are in order of their ids, partitions
- * ascending.
+ * Maps each peer to the partitions that both it and `self` own, as current or pending owners. Peers are sorted by id, and partitions by
+ * number.
  */
 export function sharedPartitions(placement: PlacementTable, self: NodeId): Map<NodeId, number[]> {
   const shared = new Map<NodeId, number[]>();

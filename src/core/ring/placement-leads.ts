@@ -11,7 +11,7 @@ import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
 import { assert } from '../errors.ts';
 
 export interface LeadsOptions {
-  /** The owners of each partition, equally many in each. */
+  /** The owners of each partition. All partitions have the same number of owners. */
   readonly owners: readonly (readonly number[])[];
   readonly replicas: number;
   /** Number of partition replicas that each member owns. */

@@ -1,7 +1,7 @@
 /**
  * Assigns partitions to members, given how many slots (partition replicas) each member must own. As few replicas as possible move.
  *
- * A min-cost flow: keeping a previous owner costs nothing, a new one costs one move. It starts from the
+ * This is a min-cost flow problem: keeping a previous owner costs nothing, and a new owner costs one move. The algorithm starts from the
  * previous owners and moves slots from members with too many (and vacant slots) to members with too few, each
  * time along the cheapest chain of exchanges. By the theory of successive shortest paths the result has the
  * fewest moves possible. Nearly all chains are one edge long, and those are taken in a single pass over the
@@ -17,7 +17,7 @@ import type { Zones } from './placement-shares.ts';
 
 export interface OwnersOptions {
   readonly replicas: number;
-  /** How many slots each member is to own; together partitions × replicas. */
+  /** How many slots each member must own. The total is partitions × replicas. */
   readonly slots: readonly number[];
   readonly zones: Zones;
   /** For each partition the previous owners that are still members. */
@@ -47,7 +47,7 @@ class OwnerAssignment {
   readonly #zoneMissing: number[];
   /** The partitions of each member; the last entry holds the partitions with a vacant slot. */
   readonly #partitions: readonly Set<number>[];
-  /** Stands for a vacant slot in a chain. */
+  /** The number of a pseudo-member that holds all vacant slots, so that a chain can start from a vacant slot. */
   readonly #vacant: number;
 
   constructor(options: OwnersOptions) {
@@ -141,7 +141,7 @@ class OwnerAssignment {
     return owners.length > this.#options.replicas || inZone > (replicasMax[zone] ?? 0);
   }
 
-  /** The member that needs a slot most urgently and may have this one; -1 if there is none. */
+  /** The member that needs a slot most urgently and may replace `from` in this partition; -1 if there is none. */
   #mostMissing(partition: number, from: number): number {
     const { slots } = this.#options;
     const owners = this.owners[partition] ?? [];

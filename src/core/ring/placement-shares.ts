@@ -7,8 +7,8 @@
  * (and never more than the zone has members). Slots above a limit go to the other members in proportion to their weights. So zones
  * take precedence over weights, and if no limit is reached, the shares follow the weights exactly.
  *
- * Whole numbers: every zone and every member gets its share rounded down or up. Members that already hold more are rounded up, so
- * that nothing moves for the sake of rounding.
+ * The share of every zone and every member is then rounded down or up. Members that already hold more than their share are rounded up
+ * first, so that nothing moves for the sake of rounding.
  */
 
 import type { Member } from '../config.ts';
@@ -44,7 +44,7 @@ export function zonesOf(members: readonly Member[], replicas: number): Zones {
   return { of, replicasMax: limited(limit) };
 }
 
-/** The fair share of each member, a fraction. */
+/** The fair share of each member in slots, before rounding. */
 export function fairShares(options: ShareOptions): number[] {
   const { members, partitions, replicas } = options;
   const zones = zonesOf(members, replicas);
@@ -52,7 +52,7 @@ export function fairShares(options: ShareOptions): number[] {
   const shares = members.map(() => 0);
   let slotsLeft = partitions * replicas;
   let open = zones.replicasMax.map((_, zone) => zone);
-  // A zone over its limit gets exactly its limit. The rest is shared again, which only raises the shares of others.
+  // A zone over its limit gets exactly its limit. The remaining slots are divided again, which can only raise the other zones' shares.
   for (;;) {
     const inOpen = indexesWhere(zones.of, (zone) => open.includes(zone));
     fill({ chosen: inOpen, weights, each: partitions, total: slotsLeft, into: shares });
@@ -74,7 +74,7 @@ export function fairShares(options: ShareOptions): number[] {
   }
 }
 
-/** Rounds the fair share of each member down or up. `held` are their current slots. */
+/** Rounds the fair share of each member down or up. `held` is the number of slots that each member has now. */
 export function wholeShares(options: ShareOptions, held: readonly number[]): number[] {
   const zones = zonesOf(options.members, options.replicas);
   const shares = fairShares(options);
@@ -105,7 +105,7 @@ export function wholeShares(options: ShareOptions, held: readonly number[]): num
   return slots;
 }
 
-/** Shares `total` among the chosen members by weight, with at most `each` for one of them. */
+/** Divides `total` among the chosen members by weight. No member gets more than `each`. */
 function fill(options: {
   readonly chosen: readonly number[];
   readonly weights: readonly number[];

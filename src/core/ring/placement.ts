@@ -1,8 +1,8 @@
 /**
  * The placement table names the owners of each partition (DeCandia et al. 2007, §6.2, strategy 3).
  *
- * Partitions are fixed and equal, so only their owners change. The table is a pure function of the previous table and the members
- * in any order. It guarantees that:
+ * Partitions are fixed and of equal size, so only their owners change. The table is a pure function of the previous table and the set of
+ * members. It guarantees that:
  *
  * - every member owns its fair share of replicas (placement-shares.ts), and is the first owner of 1/`replicas` of its partitions;
  * - owners of a partition are distinct, in distinct zones if there are as many zones as replicas, and
@@ -31,7 +31,7 @@ export interface PlacementTable {
   /** N as configured, even with fewer members. */
   readonly replicas: number;
   /**
-   * The owners in preference order: N, or all members if there are fewer. While a partition moves, the next owners follow the
+   * The owners in preference order: N, or all members if there are fewer. While a partition moves, its next owners are listed after the
    * current owners.
    */
   owners(partition: number): readonly NodeId[];
@@ -44,7 +44,7 @@ export interface PlacementTable {
 }
 
 export interface PartitionOwners extends Holders {
-  /** Members of `before` from which the new owners fetch: all except lost ones. */
+  /** The former owners (`before`) from which the new owners fetch data: all that are not permanently lost. */
   readonly sources: readonly NodeId[];
 }
 
@@ -55,7 +55,7 @@ export function holdersIn(placement: PlacementTable, partition: number): Partiti
   return placement.moves?.get(partition) ?? standing;
 }
 
-/** The owners that have all records of a partition: the former owners while it moves. */
+/** The owners that have all records of a partition. While the partition moves, these are its former owners. */
 export function presentOwners(placement: PlacementTable, partition: number): readonly NodeId[] {
   return holdersIn(placement, partition).before;
 }
@@ -68,7 +68,7 @@ export function owningMembers(placement: PlacementTable): readonly NodeId[] {
 
 /** Maximum number of computed fallbacks that are cached, to limit the memory. */
 const fallbacksKeptMax = 1 << 20;
-/** A rank is a hash followed by the number of the member, which makes ranks distinct. Member numbers are below this. */
+/** A member's rank in a partition is `hash * ranksPerHash + member index`, so ranks are distinct. Member indexes are below this. */
 const ranksPerHash = 1 << 16;
 
 /**

@@ -4,15 +4,15 @@
  * The former home region stops before the new home region starts. The prefix's entry (`PrefixHome`) goes through these states:
  *
  *   ending    the former home region accepts no new updates, and finishes those in flight
- *   stopped   its replicas run no consensus. Once enough of them know the entry, all earlier updates have finished
- *   filling   the new home region fetches the versions from the former. Active-active keys skip this state
+ *   stopped   its replicas stop running consensus. Once enough of them have seen this state, all earlier updates have finished
+ *   filling   the new home region fetches the data from the former home region. Active-active keys skip this state
  *   open      the new home region serves the keys, or they are active-active
  *
  * Only the home region can give keys away, and it can cancel the move until it has stopped. So the entries of a prefix are totally
  * ordered, by term and then state. If two regions have different entries, both adopt the later entry.
  *
- * If the home region is lost, another region takes over its keys by force. There is nothing to fetch from, so the entry names the
- * new home region as the former home too. Its term is far ahead of any that the lost region may have started meanwhile.
+ * If the home region is lost, another region takes over its keys (a forced failover). There is nothing to fetch from, so the entry names
+ * the new home region as the former home too. Its term is far ahead of any that the lost region may have started meanwhile.
  */
 
 import { badRequest, StoreError } from '../errors.ts';
@@ -23,10 +23,10 @@ import type { FormerRegion, PrefixHome, Regions } from './regions.ts';
 /** The placeholder home region of active-active keys. No region has this name. */
 export const anyRegion = 'any';
 
-/** Greater than the number of terms that a region can begin while it is cut off. */
+/** How far a forced failover advances the term: more than the number of moves that the lost region could start while unreachable. */
 const termsAhead = 1_000;
 
-/** Maximum number of dropped regions to remember, since their nodes may not know yet. */
+/** Maximum number of removed regions to remember. They are remembered because their nodes may not know about the removal yet. */
 const formerMax = 16;
 
 const states: readonly PrefixHome['state'][] = ['ending', 'stopped', 'filling', 'open'];
@@ -36,8 +36,8 @@ export function isHomeState(text: unknown): text is PrefixHome['state'] {
 }
 
 /**
- * The entries with which this region takes keys by force from a lost region. This region had all versions of
- * the lost region up to `hadUpToMs`. Throws `BAD_REQUEST` for keys that it can't take.
+ * Returns the entries for a forced failover of these prefixes from a lost region to this region. `hadUpToMs` is the time up to which this
+ * region had replicated all of the lost region's writes. Throws `BAD_REQUEST` for keys that it can't take.
  */
 export function takenByForce(
   regions: Regions,
@@ -56,8 +56,8 @@ export function takenByForce(
 }
 
 /**
- * The entries with which this region begins to give keys away. Throws `BAD_REQUEST` for keys that cannot get this home region, and
- * `HOME_AWAY` if another region must give them away.
+ * Returns the entries that start moving prefixes from this region to their `wanted` home regions. Throws `BAD_REQUEST` if a move is not
+ * allowed, and `HOME_AWAY` if another region is the current home region, and so must start the move.
  */
 export function givenAway(
   regions: Regions,
@@ -104,8 +104,8 @@ export function givenAway(
 }
 
 /**
- * Advances every entry that is waiting for this region to its next state. Updates that a stopped home
- * region had started have timestamps up to `sinceMs`.
+ * Advances every entry that is waiting for this region to its next state. `sinceMs` is an upper bound on the timestamps of updates that the
+ * former home region started.
  */
 export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonly PrefixHome[] {
   return homes.map((entry): PrefixHome => {
@@ -118,8 +118,8 @@ export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonl
 }
 
 /**
- * The regions after this region has dropped another region, in version `since` of its record. This region becomes the home of
- * all keys except active-active keys. Those stay active-active, since a later region may write them too.
+ * The configuration after removing the region `name`. `since` is the version of the cluster record that removes it. This region becomes the
+ * home of all keys except active-active keys. Those stay active-active, since a later region may write them too.
  */
 export function withoutRegion(
   { here, homes = [], others, former = [] }: Regions,
@@ -157,7 +157,7 @@ export function isBeingGiven({ state }: PrefixHome): boolean {
   return state === 'ending' || state === 'stopped';
 }
 
-/** The later entry for each prefix, in the order of the prefixes. */
+/** Merges two lists of entries, keeping the later entry for each prefix. The result is sorted by prefix. */
 export function laterOf(
   one: readonly PrefixHome[] = [],
   other: readonly PrefixHome[] = [],
@@ -174,7 +174,7 @@ function orderOf({ term, state }: PrefixHome): number {
   return term * states.length + states.indexOf(state);
 }
 
-/** The entry that applies to all keys under a prefix, except those with a longer prefix of their own. */
+/** The entry with the longest prefix that matches `prefix`. It applies to all keys under `prefix` that match no longer entry. */
 function homeOfAll({ homes = [] }: Regions, prefix: string): PrefixHome | undefined {
   const wider = homes.filter((entry) => prefix.startsWith(entry.prefix));
   return wider.toSorted((left, right) => right.prefix.length - left.prefix.length)[0];
@@ -194,7 +194,7 @@ export function isHomeOfSome({ home, homes = [] }: Regions, region: string): boo
   return (others === undefined && home === region) || homes.some((entry) => entry.home === region);
 }
 
-/** Whether a group may have keys under a prefix, or is stored there. */
+/** Whether a key group may have keys under a prefix, or the group's own record is stored under that prefix. */
 function overlaps(group: string, prefix: string): boolean {
   if (group === byTag) return prefix === '' || prefix.startsWith('{');
   return group.startsWith(prefix) || prefix.startsWith(group);

@@ -1,9 +1,9 @@
 /**
- * Multi-region configuration. Regions are distant clusters that hold the same keys. Each has its own members, owners, votes and
- * clocks, and its cluster record lists the nodes of the other regions.
+ * Multi-region configuration. Regions are distant clusters that hold the same keys. Each has its own membership, replica placement,
+ * consensus and clocks. Its cluster record (the cluster's configuration) lists the nodes of the other regions.
  *
  * Each key has a home region, which orders its updates; the other regions replicate them. At first, one region is the home of all
- * keys. A prefix may move to another home region, or become active-active, so that each region writes it (prefix-homes.ts).
+ * keys. A prefix may move to another home region, or become active-active, so that every region accepts writes to it (prefix-homes.ts).
  *
  * Regions exchange data only while they agree on the settings and home regions of keys. So each request carries a checksum
  * (`exchangeMark`) of the receiving region's cluster record, as the sender knows it. A node replies only if its own record has that
@@ -22,7 +22,7 @@ export interface RegionNode {
 
 export interface OtherRegion {
   readonly name: string;
-  /** The id of the region's cluster; absent until both regions have a compatibility level with ids. */
+  /** The id of the region's cluster; absent until both regions are at a compatibility level that supports cluster ids. */
   readonly id?: string;
   /** See `ClusterRecord.founding`. */
   readonly founding: number;
@@ -32,26 +32,26 @@ export interface OtherRegion {
   readonly metAt?: number;
 }
 
-/** A region that this region has dropped. Its nodes may come back, and must then learn that they were dropped. */
+/** A region that was removed from the configuration. Its nodes may reconnect, and must then be told about the removal. */
 export interface FormerRegion {
   readonly founding: number;
-  /** The version of this region's record that dropped the other region. */
+  /** The version of the local cluster record in which that region was removed. */
   readonly since: number;
 }
 
 /** A key prefix with its own home region. See prefix-homes.ts for its states. */
 export interface PrefixHome {
   readonly prefix: string;
-  /** A region, or `any`. */
+  /** The name of the home region, or `any` for active-active keys. */
   readonly home: string;
   /** The former home region. */
   readonly from: string;
   readonly state: 'ending' | 'stopped' | 'filling' | 'open';
-  /** Updates that the former home region had started have timestamps up to this time (wall ms); 0 until it has stopped. */
+  /** Upper bound (wall ms) on the timestamps of updates started by the former home region; 0 until that region has stopped updating. */
   readonly sinceMs: number;
-  /** Set for keys that were taken by force: this region had all versions of the lost region with timestamps up to this time (wall ms). */
+  /** Set after a forced failover: the time (wall ms) up to which the new home region had replicated all of the lost region's writes. */
   readonly hadUpToMs?: number;
-  /** The previous entry's term plus one. */
+  /** Orders the moves of this prefix. Each move increments it, and a forced failover raises it by much more. */
   readonly term: number;
 }
 
@@ -67,9 +67,9 @@ export interface Regions {
   readonly beganEmpty?: boolean;
   readonly others: readonly OtherRegion[];
   readonly former?: readonly FormerRegion[];
-  /** Members that have left since this region took keys by force. Their writes still count as writes of this region. */
+  /** Members that left after keys had moved to this region, as in a forced failover. Their writes still count as writes of this region. */
   readonly formerNodes?: readonly NodeId[];
-  /** The region that has dropped this region. All nodes here must then exit. */
+  /** Set if another region has removed this region: the name of that other region. All nodes here must then exit. */
   readonly givenUpBy?: string;
 }
 
@@ -77,11 +77,11 @@ export interface Regions {
 export interface StrangerTerms {
   /** The stranger's region, if the stranger is a new member of a known region. */
   readonly region?: OtherRegion;
-  /** The version of this region's record that made the node a stranger. */
+  /** The version of the local cluster record in which the stranger, or its region, was removed. */
   readonly since?: number;
 }
 
-/** The reply to a node from a cluster that this cluster's record does not name. */
+/** The reply to a node that the cluster record does not list. `founding` identifies that node's cluster. */
 export function strangerTerms(regions: Regions | undefined, founding: number): StrangerTerms {
   const region = regions?.others.find((other) => other.founding === founding);
   if (region !== undefined) return { region };
@@ -89,7 +89,7 @@ export function strangerTerms(regions: Regions | undefined, founding: number): S
   return former === undefined ? {} : { since: former.since };
 }
 
-/** How a cluster introduces itself to a cluster that is to become another region. */
+/** The description of itself that a cluster sends to another cluster when the two are linked as regions. */
 export interface RegionOffer {
   readonly id?: string;
   readonly founding: number;
@@ -128,7 +128,7 @@ export interface RegionTerms {
   readonly regions?: Regions;
 }
 
-/** Maximum number of regions. With a third region, the regions' lists would differ while it is being added. */
+/** Maximum number of regions. While a third region was being added, the first two would disagree on the list of regions. */
 export const regionsMax = 2;
 
 /** The settings that regions must share, as text. Two regions may exchange records only if their texts are equal. */

@@ -1,13 +1,13 @@
 /**
  * Token = 64-bit hash of a key, as two unsigned 32-bit halves.
  *
- * MurmurHash3 (Austin Appleby, public domain), the x86 128-bit variant's first 64 bits: it mixes with 32-bit multiplications
- * only, so plain numbers suffice. BigInt appears only at the API's edge. Sequential keys spread evenly, unlike with FNV. It is no
- * cryptographic hash: distinct keys may have equal tokens, so each lookup by a token also compares the key itself.
+ * The hash is the first 64 bits of MurmurHash3 x86_128 (Austin Appleby, public domain). That variant uses only 32-bit multiplications, so
+ * computing it needs no BigInt. Sequential keys spread evenly, unlike with FNV. It is not a cryptographic hash: distinct keys may have
+ * equal tokens, so each lookup by a token also compares the key itself.
  */
 
 export interface Token {
-  /** Upper 32 bits; the highest of them name the partition. */
+  /** Upper 32 bits; the most significant bits are the partition number. */
   readonly high: number;
   readonly low: number;
 }
@@ -47,7 +47,7 @@ function word(bytes: Uint8Array, offset: number): number {
   );
 }
 
-/** A word of which only the bytes before `end` belong to the key; the others are zero. */
+/** Reads a 32-bit word from the tail of the key. Bytes at or after `end` are read as zero. */
 function lastWord(bytes: Uint8Array, offset: number, end: number): number {
   const left = end - offset;
   if (left >= 4) return word(bytes, offset);
@@ -107,12 +107,12 @@ export function textOfToken({ high, low }: Token): string {
   return high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0');
 }
 
-/** The partition of a token among `partitions`, a power of two of at most 2^16. */
+/** The partition that contains a token. `partitions` must be a power of two, at most 2^16. */
 export function partitionOf(token: Token, partitions: number): number {
   return partitionOfHigh(token.high, partitions);
 }
 
-/** The partition of a token by its upper half, signed or unsigned. */
+/** Like `partitionOf`, given only the token's upper 32 bits, as a signed or unsigned number. */
 export function partitionOfHigh(tokenHigh: number, partitions: number): number {
   return partitions === 1 ? 0 : tokenHigh >>> (Math.clz32(partitions) + 1);
 }

@@ -499,7 +499,7 @@ test("/debug/why reports each node's copy of a key, the pending hints, and how e
     verdict:
       'n1 holds nothing.\n' +
       'n2 is down (it cannot be reached); no hint is kept for it.\n' +
-      'Only n2 may have an intact copy: start it.',
+      'Any intact copy is on a node that did not answer. Start n2.',
     nodes: [
       { id: 'n1', role: 'owner', ...nothing },
       { id: 'n2', role: 'owner', ...down },

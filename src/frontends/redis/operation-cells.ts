@@ -157,7 +157,8 @@ export class OperationCells implements OperationOfCells {
   beside(name: Buffer, database: number): KeyCell {
     const { server, way, keys } = this.#operation;
     if (way === 'look') return new KeyCell(undefined, this, { name, database });
-    // On a plain access path, multi-key work declares all its keys up front. So if only one key was declared, this key has not been read.
+    // Without Paxos, a multi-key operation declares all its keys up front. If it declared only one, `name` has not been read from the
+    // store.
     if (!this.#isTogether && keys.length < 2) throw new KeyWanted(name);
     const view = database === server.database.index ? server : server.databases.at(database);
     if (view === undefined) throw new CommandError('ERR DB index is out of range');

@@ -162,8 +162,11 @@ test('frames between the pieces of a large frame stay intact when copied chunks 
 test('a piece of invalid length is refused, and so is a piece or a wrong length within a piece', () => {
   const longest = limits.peerPieceBytes + 4;
   for (const [stream, reason] of [
-    [prefix(pieceFlag), /a piece of 0 bytes/],
-    [prefix((pieceFlag | (longest + 1)) >>> 0), /a piece of 131077 bytes; at least 1 and at most 131076/],
+    [prefix(pieceFlag), /a frame fragment of 0 bytes/],
+    [
+      prefix((pieceFlag | (longest + 1)) >>> 0),
+      /a frame fragment of 131077 bytes; the size must be 1 to 131076/,
+    ],
     [pieceOf(pieceOf(Uint8Array.of(1))), /a frame of 2147483649 bytes; at most/],
     [pieceOf(prefix(0)), /a frame of length 0/],
     [pieceOf(prefix(frameBytesMax + 1)), /at most 62914560/],
@@ -183,7 +186,7 @@ test('a frame of invalid length is refused before memory is allocated for it', (
       assert.equal(reader.push(prefix(length).subarray(0, cut)), undefined);
       assert.match(
         reader.push(prefix(length).subarray(cut)) ?? '',
-        length === 0 ? /length 0/ : length > pieceFlag ? /at most 131076/ : /at most 62914560/,
+        length === 0 ? /length 0/ : length > pieceFlag ? /must be 1 to 131076/ : /at most 62914560/,
       );
       assert.equal(reader.bufferBytes, 0);
     }

@@ -110,7 +110,7 @@ class FrameCutter {
     const length = prefix - pieceFlag;
     if (length < 0 || this.#pieces === undefined) return this.#refusal(prefix);
     if (length === 0 || length > pieceBytesMax) {
-      return `it announced a piece of ${length} bytes; at least 1 and at most ${pieceBytesMax} are allowed`;
+      return `the peer announced a frame fragment of ${length} bytes; the size must be 1 to ${pieceBytesMax}`;
     }
     this.#pieceLeft = length;
     return undefined;

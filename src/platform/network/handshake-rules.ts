@@ -146,8 +146,8 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
   } else if (hello.epoch !== own.epoch || hello.fingerprint !== own.fingerprint) {
     return refusal(
       'PLACEMENT_MISMATCH',
-      `${own.id} places keys by epoch ${own.epoch} (${hex(own.fingerprint)}), ${hello.id} by epoch ${hello.epoch} ` +
-        `(${hex(hello.fingerprint)}): nodes, weights, zones, vnodes and n must be the same on all`,
+      `ring mismatch: ${own.id} has epoch ${own.epoch} (fingerprint ${hex(own.fingerprint)}), ${hello.id} has epoch ${hello.epoch} ` +
+        `(fingerprint ${hex(hello.fingerprint)}). The node list, weights, zones, vnodes and n must be the same on all nodes`,
     );
   }
   // If either end has the setting from the cluster record, a difference is allowed: the outdated node will learn it from the other

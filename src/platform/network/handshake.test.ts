@@ -205,10 +205,15 @@ describe('a node that does not belong here is refused, and both ends report why'
       byEpoch,
       'acceptor',
       'PLACEMENT_MISMATCH',
-      /n2 places keys by epoch 2 \(abcdef01\), n1 by epoch 1/,
+      /n2 has epoch 2 \(fingerprint abcdef01\), n1 has epoch 1/,
     );
     const byFingerprint = talk(context(hello(n1)), context(hello(n2, { fingerprint: 2 })));
-    assertRefused(byFingerprint, 'acceptor', 'PLACEMENT_MISMATCH', /\(00000002\).*\(abcdef01\)/);
+    assertRefused(
+      byFingerprint,
+      'acceptor',
+      'PLACEMENT_MISMATCH',
+      /\(fingerprint 00000002\).*\(fingerprint abcdef01\)/,
+    );
   });
 
   test('another list of keys that keep siblings, even if one list is empty', () => {
@@ -266,8 +271,7 @@ describe('a node that does not belong here is refused, and both ends report why'
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
       const known = { incarnation: 6, life: 0xfedcba98 };
       const knowing = { judgeLife: () => ({ code, known }) };
-      const lives =
-        /presents incarnation 5 \(life 00000032\), but n. has seen incarnation 6 \(life fedcba98\)/;
+      const lives = /presents incarnation 5 \(id 00000032\), but n. has seen incarnation 6 \(id fedcba98\)/;
       const byAcceptor = talk(context(hello(n1)), context(hello(n2), knowing));
       assertRefused(byAcceptor, 'acceptor', code, lives);
       const byDialler = talk(context(hello(n1), knowing), context(hello(n2)), 1);

@@ -51,7 +51,7 @@ test('an invalid length prefix closes the connection with the reason', async () 
     async (node, handler) => {
       for (const [length, reason] of [
         [0x7fff_ffff, /a frame of 2147483647 bytes; at most 1000/],
-        [0xffff_ffff, /a piece of 2147483647 bytes; at least 1 and at most 131076/],
+        [0xffff_ffff, /a frame fragment of 2147483647 bytes; the size must be 1 to 131076/],
         [0, /a frame of length 0/],
         [1_001, /a frame of 1001 bytes; at most 1000/],
       ] as const) {

@@ -39,13 +39,13 @@ const mismatches: readonly { what: string; options: MemberOptions; code: string;
     what: 'another placement epoch',
     options: { epoch: 4 },
     code: 'PLACEMENT_MISMATCH',
-    sentence: /n2 places keys by epoch 4 .* n1 by epoch 1 .*must be the same on all/,
+    sentence: /n2 has epoch 4 .* n1 has epoch 1 .*must be the same on all/,
   },
   {
     what: 'another placement table',
     options: { fingerprint: 3 },
     code: 'PLACEMENT_MISMATCH',
-    sentence: /\(00000003\)/,
+    sentence: /\(fingerprint 00000003\)/,
   },
 ];
 

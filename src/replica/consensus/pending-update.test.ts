@@ -26,6 +26,6 @@ for (const [behind, waitMs] of [
       clock.advance(500);
     }
     assert.deepEqual([waitedMs, timeouts, outcomes[0]?.kind], [waitMs, 1, 'refused']);
-    assert.match(JSON.stringify(outcomes), /behind other updates of its keys/);
+    assert.match(JSON.stringify(outcomes), /behind other updates of the same keys/);
   });
 }

@@ -216,7 +216,9 @@ export class PendingUpdate {
     if (this.#hasWaitedTooLong) this.#ground.onQueueTimeout?.();
     const replicas = [...new Set(this.records.flatMap((key) => silentOwners(key, tookMs)))].toSorted();
     const silent = replicas.length === 0 ? '' : `no answer from ${replicas.join(', ')}; `;
-    const cause = this.#hasWaitedTooLong ? 'behind other updates of its keys' : 'without a quorum';
+    const cause = this.#hasWaitedTooLong
+      ? 'while queued behind other updates of the same keys'
+      : 'without a quorum';
     const message = `timed out after ${Math.round(tookMs)} ms ${cause} (${silent}replicas ${owners})`;
     this.settle(this.outcomeWithout({ code: 'QUORUM_NOT_MET', message }, { isTimeout: true, replicas }));
   }

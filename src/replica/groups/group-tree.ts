@@ -51,7 +51,7 @@ export interface ChangedAt {
   /** Whether a key may also be stored outside of the group; undefined once the migration is complete. */
   readonly mayBeOutside?: ((key: Uint8Array) => boolean) | undefined;
   /**
-   * Keys that had no value when they were read, so deletes of them are skipped. A script of a queue has many of these.
+   * Keys that had no value when they were read, so deletes of them are skipped. The Lua scripts of job queues often delete such keys.
    */
   readonly absent?: ReadonlySet<Uint8Array>;
 }
@@ -59,7 +59,7 @@ export interface ChangedAt {
 export interface KeyPlace {
   readonly isHere: boolean;
   readonly mayBeOutside: boolean;
-  /** When the value that the group has was written, even if it has expired. */
+  /** The write time of the key's value in the group, even if that value has expired. */
   readonly written?: HlcTime;
   /** Identifies the migration attempt. */
   readonly takenInAs?: Dot;
@@ -105,7 +105,7 @@ export class GroupTree {
     return this.#tree.length;
   }
 
-  /** The value of a key; undefined if it has none. Its pages are needed only to read it. */
+  /** The value of a key; undefined if it has none. The pages of a large collection are not needed until its contents are read. */
   held(key: Uint8Array, nowMs: number): HeldValue | undefined {
     const entry = this.#tree.find(key);
     if (entry === undefined || hasExpired(entry, nowMs) || isBeingTakenIn(entry)) return undefined;
@@ -130,8 +130,8 @@ export class GroupTree {
   }
 
   /**
-   * Stores a migrated key in the group. Without a value, marks the key as being migrated. `written` is for a value whose version may be the
-   * ballot of a rewrite.
+   * Stores a migrated key in the group. Without a value, marks the key as being migrated. `written` is the value's original write time.
+   * Pass it if the version id may instead be the ballot of a later Paxos round.
    */
   takenIn(key: Uint8Array, held: HeldValue | undefined, dot: Dot, written?: HlcTime): Change {
     const entry =

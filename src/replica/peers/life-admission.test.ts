@@ -101,7 +101,7 @@ describe('this node', () => {
       assert.equal(stage.told.length, 1);
       assert.match(
         stage.told[0] ?? '',
-        /another process runs as n1: this process is incarnation 6 \(life 0000003c\), but n2 has seen incarnation 9 \(life 0000005a\)/,
+        /another process runs as n1: this process is incarnation 6 \(id 0000003c\), but n2 has seen incarnation 9 \(id 0000005a\)/,
       );
     }
   });

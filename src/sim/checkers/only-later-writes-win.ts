@@ -6,14 +6,14 @@
  *   not finished when the first write began, allowing for clock skew. Failed conditions, reads, recovery and cache renewals do not count as
  *   client writes.
  * - A weak write (acknowledged at `w=1`, or possibly only by hints) can take effect late. It can lose to an atomic update that never saw
- *   it, and it can overwrite an atomic update made later by at most the clock skew. A write that a quorum acknowledged can do neither. A
- *   weak delete wins over later updates that only set an expiry.
+ *   it. It can also overwrite a later atomic update, if the two are no further apart than the clock skew. A write that a quorum
+ *   acknowledged can do neither. A weak delete wins over later updates that only set an expiry.
  * - Atomic updates and quorum reads are linearizable.
  * - A key may be absent after its TTL, and in a cache at any time. Neither expiry nor eviction brings a deleted value back.
  *
  * Each value is a list of the ids of the writes that produced it, so no search is needed: every reply is compared with every write that had
- * taken effect before its request. As with the zones of Gibbons and Korach (1997), the periods in which two lists are current must not
- * interleave.
+ * taken effect before its request. A set or replace starts a new list, and appends extend it. Once one list has replaced another, the old
+ * list must not be observed again (the zones of Gibbons and Korach, 1997).
  */
 
 import type { MixedOperation } from '../clients/mixed-history.ts';
@@ -175,7 +175,10 @@ class KeyHistory {
     return ttlMs !== undefined && startMicros + ttlMs * 1_000 <= reader.endMicros + this.#skewMicros;
   }
 
-  /** Whether `winner`, which begins a list or deletes one, may have taken effect after `write` and its whole list. */
+  /**
+   * Whether `winner`, an overwrite or a delete, may have taken effect after `write` and after the last observation of the value that
+   * contains `write`.
+   */
   #mayReplace(winner: MixedOperation, write: MixedOperation): boolean {
     const head = this.#observed.get(write.id)?.head;
     if (head === winner.id || write.seen?.[0] === winner.id) return false;

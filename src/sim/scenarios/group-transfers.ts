@@ -28,7 +28,7 @@ const rarePaths = [
   'steps.shared',
 ];
 
-/** The last requests may fail on a slow network, and are repeated. */
+/** The final verification requests may fail on a slow network, and are repeated. */
 const lastTriesMax = 30;
 const restMicros = 300_000;
 const lossPerMillionMax = 20_000;

@@ -171,8 +171,8 @@ export class KnownPeers {
       this.#observer.log(
         'warn',
         'known-peers.unsaved',
-        `${knownPeersPath} could not be written (${errorMessageOf(error)}): until it can, a crash of ` +
-          'this node makes it forget the latest starts of its peers',
+        `${knownPeersPath} could not be written (${errorMessageOf(error)}): until the file is saved, a crash would lose ` +
+          "the peers' latest incarnations, and this node might not notice a peer's rolled-back disk",
       );
     }
   }

@@ -1,8 +1,8 @@
 /**
  * Checks a copy of an entry from the log tail in memory.
  *
- * It must have the right key, since two keys may share a token. It must match the index in length, time, counter and checksum,
- * and its version must match its own checksum. If a copy is wrong, the caller reads the disk.
+ * It must have the right key, since two keys may share a token. Its length, timestamp, counter and checksum must match the index slot, and
+ * the record must pass checksum verification. If a copy is wrong, the caller reads the disk.
  */
 
 import { readUint32 } from '../../core/bytes.ts';
@@ -14,7 +14,9 @@ import type { CopiedBytes } from '../log/byte-ring.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { entryHeaderBytes } from '../log/segment-format.ts';
 
-/** The requested key and its slot in the index. `nameLength` is the length of the space's name. */
+/**
+ * The requested key and its slot in the index. `nameLength` is the length of the key space name that precedes the record in the log entry.
+ */
 export interface IndexedKey {
   readonly key: Uint8Array;
   readonly token: Token;
@@ -23,7 +25,7 @@ export interface IndexedKey {
   readonly nameLength: number;
 }
 
-/** The record in a copy, if it is the version in the index slot. */
+/** Decodes a cached log entry; undefined unless it is the version that the index points to. */
 export function rememberedRecord(
   copy: CopiedBytes,
   sought: IndexedKey,

@@ -4,6 +4,7 @@
  *
  * A "branch" is the first segment of a key, by which prefix scans filter. The batch mark is a random number that identifies a segment and
  * starts each of its batches. A "sequence" is a log sequence number: the count of entries appended before a given point.
+ * A "drop" is a log entry that removes a record locally. log/segment.ts explains `dropBytes`, `collectedBytes` and `cleanSequence`.
  *
  *   head     0  u32  number              4  u32  partitions
  *            8  u32  position: segment  12  u48  position: offset
@@ -12,7 +13,7 @@
  *   part of  0  u32  table number        4  u32  slots in the whole table
  *   a table  8  u32  slots here         12  u8   space name length
  *           13  u24  zero               16       space name, slots (index-slot.ts, 40 bytes each; 32 in format 2)
- *   actor    0  u8   length              1       name; the first is that of ordinal 0
+ *   actor    0  u8   length              1       name; actors are stored in ordinal order, from 0
  *   branch   0  u8   length              1       name, in the order of ordinals; not in format 2
  *   segment  0  u16  ordinal             2  u8   flags: 1 sealed, 2 may hold hints, 4 damaged
  *            3  u8   file name length    4  u32  batch mark
@@ -87,7 +88,7 @@ export interface CheckpointSegment {
 
 /** One table, or a part of one, packed as `PartitionIndex.dump` packs it. */
 export interface CheckpointTable {
-  /** The name of the space; empty for the own records (see `KeySpace.name`). */
+  /** The name of the key space; empty for the records that this node holds as a replica (see `KeySpace.name`). */
   readonly spaceName: string;
   /** The partition, or 0 in a space with a single table. */
   readonly table: number;

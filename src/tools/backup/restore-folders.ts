@@ -45,7 +45,7 @@ const setAsidePrefix = 'replaced-';
 const notOfStore =
   /^(?:node\.(?:log|pid)|workers\.pid|worker-|lock-|replaced-|restore-under-way$|lost\+found$)/;
 
-/** When running as root, makes the owner of the data directory, such as a service account, the owner of the restored files. */
+/** When running as root, chowns the restored files to the data directory's owner, such as a service account. */
 async function giveToOwnerOf(dataDirectory: string, folder: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = await stat(dataDirectory);

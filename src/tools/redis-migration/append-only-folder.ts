@@ -4,7 +4,7 @@
  *
  *   file appendonly.aof.2.base.rdb seq 2 type b
  *
- * The base (`b`) and the increments (`i`) after it are one append-only file together. History files (`h`) are obsolete, and are
+ * The base file (`b`) and the incremental files (`i`) together form one append-only file. History files (`h`) are obsolete, and are
  * skipped. As in Redis, comments and unknown pairs are ignored, and any other line that can't be read is an error.
  */
 

@@ -1,6 +1,6 @@
 /**
- * Copies single elements of large hashes, sets and sorted sets. A command names the elements that it changes, and these are copied
- * with their current values. So an element may be copied twice, and intermediate values may be skipped.
+ * Copies single elements of large hashes, sets and sorted sets. A replicated command names the elements that it changes, and their current
+ * values are then read from the source server. So an element may be copied twice, and intermediate values may be skipped.
  *
  * The key itself must have been copied before. The whole key is copied again after a command that names no elements, such as `DEL`,
  * `ZPOPMIN` or `EXPIRE`, and after any change to a list or a stream.
@@ -17,7 +17,7 @@ type Kind = 'hash' | 'set' | 'zset';
 
 export interface ChangedElements {
   readonly kind: Kind;
-  /** The names of the elements, by their bytes. */
+  /** The names of the elements, keyed by the same bytes as a latin1 string. */
   readonly names: ReadonlyMap<string, Buffer>;
 }
 
@@ -50,7 +50,7 @@ const commands = {
   zset: { read: 'ZMSCORE', put: 'ZADD', remove: 'ZREM' },
 } as const;
 
-/** The elements that a command changes; undefined if it may change others too. */
+/** The elements that a command changes; undefined if it may change elements that it does not name. */
 export function elementsIn(words: readonly Buffer[]): ChangedElements | undefined {
   const name = String(words[0]).toLowerCase();
   if (fieldCommands.test(name)) return fieldsIn(words, name === 'hsetex' ? 2 : 1);
@@ -97,7 +97,10 @@ export interface ElementCopying {
   readonly mayRemove: () => Promise<boolean>;
 }
 
-/** False if the whole key has to be copied: its type may have changed, or the cluster refuses the elements. */
+/**
+ * Copies the changed elements. Returns false if the whole key has to be copied instead: its type may have changed, or the cluster refuses
+ * the elements.
+ */
 export async function copyElements(
   { server, sender, mayRemove }: ElementCopying,
   { database, key }: RedisKey,
@@ -108,7 +111,7 @@ export async function copyElements(
   const all = [...names.values()];
   for (let start = 0; start < all.length; start += elementsAtOnce) {
     const asked = all.slice(start, start + elementsAtOnce);
-    // A server without expiring fields does not know the second command.
+    // A server without hash field expiry rejects `HPEXPIRETIME` as an unknown command.
     const [found, times] = await Promise.all([
       client.call(read, key, ...asked),
       kind === 'hash' ? client.call('HPEXPIRETIME', key, ...fieldWords(asked)) : undefined,
@@ -136,7 +139,7 @@ export async function copyElements(
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
       if (gone.length > 0 && (await mayRemove())) await sender.repeatable(database, remove, key, ...gone);
     } catch (error) {
-      // The key has another type by now, or its elements are so large that they have to come in parts.
+      // The key has another type by now, or its elements are too large to be sent in one command.
       if (error instanceof KeyRefused) return false;
       throw error;
     }

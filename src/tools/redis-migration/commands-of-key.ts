@@ -26,7 +26,7 @@ const entriesAtOnce = 500;
 export class CommandWriter {
   /** The database of the last key that was written. */
   #database: number | undefined;
-  /** The groups and counters of large streams whose last part is still to come. */
+  /** Large streams are exported in parts. This keeps their consumer groups and counters until the last part arrives. */
   readonly #streams = new Map<string, StreamContent>();
 
   /**
@@ -108,7 +108,7 @@ function entriesOf(collection: Exclude<Collection, { readonly kind: 'stream' }>)
   }
 }
 
-/** The counters and consumer groups of a stream, which refer to its entries. */
+/** The commands that restore a stream's counters and consumer groups. They come last, because they refer to its entries. */
 function endOfStream(
   key: Uint8Array,
   content: StreamContent,

@@ -1,6 +1,6 @@
 /**
- * Compares a Redis server with a cluster, key by key, while both are in use. A key that differs is compared again for some
- * seconds: by then the cluster should have a value that the server had meanwhile.
+ * Compares a Redis server with a cluster, key by key, while both are in use. A key that differs is compared repeatedly for several seconds,
+ * to allow for replication lag. It counts as equal once the cluster has any value that was seen on the server during that time.
  */
 
 import { createHash } from 'node:crypto';
@@ -57,10 +57,10 @@ interface Sides {
   readonly cluster: NodeClients;
 }
 
-/** A key that was not equal yet. */
+/** A key that has differed in every comparison so far. */
 interface Suspect {
   readonly key: RedisKey;
-  /** The different states that the server had. */
+  /** The distinct states of the key that were seen on the server. */
   readonly had: Look[];
   difference: string;
 }

@@ -1,5 +1,5 @@
 /**
- * Copies the keys that have changed on a Redis server, with their current values, many at once. A slow key, such as a large list,
+ * Copies the current values of changed keys from a Redis server to the cluster, many keys concurrently. A slow key, such as a large list,
  * does not delay the others.
  */
 
@@ -30,7 +30,7 @@ export interface CopierOptions {
   readonly source: KeySource;
   readonly node: NodeClients;
   readonly extra: ExtraKeys;
-  /** Libraries that the server lacks are deleted. */
+  /** Whether to delete function libraries that the server lacks. */
   readonly deletes: boolean;
   /** Resolves once the follower has read every change that the server made before the call. */
   readonly caughtUp: () => Promise<void>;
@@ -198,7 +198,7 @@ export class Copier {
     await node.sender.repeatable(0, 'FUNCTION', 'RESTORE', dump, deletes ? 'FLUSH' : 'REPLACE');
   }
 
-  /** Queues the keys that may have changed in the databases marked as unsure. */
+  /** Queues the keys that may have changed in the databases marked for a full scan. */
   async #sweep(): Promise<void> {
     const { server, source, extra } = this.#options;
     const unsure = new Map(this.#unsure);
@@ -212,7 +212,7 @@ export class Copier {
       if (this.#unsure.get(database) === each) this.#unsure.delete(database);
   }
 
-  /** Waits, and moves to another node if the node has failed. Rethrows errors that a retry can't fix. */
+  /** Waits, and fails over to another node if the node has failed. Rethrows errors that a retry can't fix. */
   async recover(error: unknown): Promise<void> {
     if (!(error instanceof CommandFailure) || error instanceof LossUnconfirmed) throw error;
     this.#options.onTrouble(error);

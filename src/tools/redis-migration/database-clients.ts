@@ -28,7 +28,7 @@ export class DatabaseClients implements Disposable {
     this.run = run;
   }
 
-  /** Rejects with `ConnectionLost` if there can be no connection, or with `NoSuchDatabase`. */
+  /** Rejects with `ConnectionLost` if connecting fails, or with `NoSuchDatabase`. */
   async in(database: number): Promise<RedisClient> {
     const held = this.#clients.get(database);
     // A connection closes after a minute without use.

@@ -30,7 +30,7 @@ export interface ExtraKeysOptions {
   readonly acceptsLoss: boolean;
 }
 
-/** Keys that may have been deleted without a command in the stream, as a fraction of the server's keys. */
+/** On later syncs, the number of extra keys that may be deleted without confirmation, as a fraction of the server's keys. */
 const untoldShareMax = 0.1;
 /** On the first sync, the number of extra keys that may be deleted without confirmation, as a fraction of the server's keys. */
 const foreignShareMax = 0.01;
@@ -44,15 +44,15 @@ export class ExtraKeys {
     this.#options = options;
   }
 
-  /** Keys that stay in the cluster. */
+  /** The number of extra keys that were found and left in the cluster. */
   get count(): number {
     return [...this.#counts.values()].reduce((sum, count) => sum + count, 0);
   }
 
   /**
    * Finds extra keys in some databases, and returns those to delete. `unreadBytes` is the size of the replication stream that the
-   * follower missed. Each delete in it contained its key, so it can account for extra keys up to that total length. Throws
-   * `LossUnconfirmed`.
+   * follower missed. A missed delete command would have contained its key, so extra keys count as explained if their total length is at
+   * most `unreadBytes`. Throws `LossUnconfirmed`.
    */
   async find(
     databases: ReadonlySet<number>,

@@ -2,8 +2,8 @@
  * Replicates a Redis server into a cluster: first the snapshot, then the current value of every key that changes.
  *
  * The replication stream only says which keys to copy, so a hot key is copied once for many changes. When the stream, a node or
- * this program fails, keys that may have been missed are copied again. The replication position is saved in the cluster, always
- * after the keys that changed before it.
+ * this program fails, keys that may have been missed are copied again. The replication position is saved in the cluster, but only after all
+ * changes before that position have been copied.
  *
  * The cluster may hold the only remaining copy of the data. So if the server restarts empty or with old data, the follower changes
  * nothing in the cluster until the user confirms.
@@ -48,7 +48,7 @@ const saveEveryMs = 1_000;
 const silentMsMin = 3_000;
 /** If the cluster rejects more keys than this, the position is no longer saved, and a restart needs a full sync. */
 const refusedMax = 1_000;
-/** A server that comes back with less than this fraction of its keys has lost them. */
+/** A server that comes back with less than this fraction of its former key count is assumed to have lost data. */
 const keptShareMin = 0.5;
 const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
 
@@ -57,7 +57,7 @@ export interface FollowOptions extends NodeOptions {
   readonly task: LongTask;
   /** The folder in which the snapshot is kept until it is loaded into the cluster. */
   readonly folder: string;
-  /** Keys that the server lacks are deleted. */
+  /** Whether to delete keys from the cluster that the server lacks. */
   readonly deletes: boolean;
   /** Continues even if the server lacks more data than its replicated commands account for. */
   readonly acceptsLoss?: boolean;
@@ -69,7 +69,7 @@ export interface FollowResult {
   readonly refused: ReadonlyMap<string, string>;
   /** Keys that only the cluster has, in the databases that were searched. */
   readonly extra: number;
-  /** Copied keys that have disappeared from the cluster since, out of a sample. */
+  /** Keys that were copied but are now missing from the cluster. Only a sample of keys is checked. */
   readonly lost: readonly string[];
   /** Whether all changes of the server have arrived. */
   readonly isWhole: boolean;
@@ -77,7 +77,7 @@ export interface FollowResult {
   readonly silentMs: number;
 }
 
-/** Runs until the task is interrupted. Throws `CommandFailure` where the server can't be followed. */
+/** Runs until the task is interrupted. Throws `CommandFailure` if replicating from the server is impossible. */
 export async function follow(options: FollowOptions): Promise<FollowResult> {
   using server = new DatabaseClients(options.server);
   using node = await NodeClients.open(options);
@@ -119,7 +119,7 @@ class Follower {
   /** Keys that the cluster lacked when the saved position was read. */
   #missing: readonly RedisKey[] | undefined;
   #settled = new SettledChanges();
-  /** The cluster has the snapshot, or all changes before a saved position. */
+  /** Whether the initial sync is complete: the snapshot was loaded, or replication resumed from a saved position. */
   #isLoaded = false;
   /** The current replication connection. */
   #replication: Replication | undefined;
@@ -202,7 +202,7 @@ class Follower {
     return true;
   }
 
-  /** Finds out by a sample whether the cluster was emptied meanwhile. The replication stream would not reveal that. */
+  /** Samples keys to detect whether the cluster was emptied during replication. The replication stream would not reveal that. */
   async #lostKeys(): Promise<readonly RedisKey[]> {
     const copier = this.#copier;
     const lostOf = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
@@ -216,7 +216,7 @@ class Follower {
       // Checks twice: a key that is being created and deleted may look lost once.
       return await lostOf(await lostOf(await this.#someKeys()));
     } catch (error) {
-      // A server that was stopped after its last change can't be asked.
+      // The server may have been shut down after its last change. The check is then skipped.
       if (error instanceof ConnectionLost) return [];
       throw error;
     }
@@ -277,7 +277,7 @@ class Follower {
     this.#missing = missing;
   }
 
-  /** A sample of keys from each database of the server; all of them where there are few. */
+  /** A sample of keys from each database of the server; all keys of a small database. */
   async #someKeys(): Promise<readonly RedisKey[]> {
     const found: RedisKey[] = [];
     for (const database of (await this.#source.sizes()).keys())
@@ -292,7 +292,7 @@ class Follower {
   async #goOn({ refused = [], hasExtra = false }: FollowedPlace): Promise<boolean> {
     const copier = this.#copier;
     await this.#caughtUp();
-    // The other missing keys are about to be copied, or were refused.
+    // A missing key does not count as lost if it is queued for copying, or if the cluster rejected it.
     const lost = (this.#missing ?? []).filter(
       (key) => !copier.isPending(key) && !refused.includes(nameOfKey(key)),
     );
@@ -308,7 +308,7 @@ class Follower {
     return true;
   }
 
-  /** Loads the snapshot of the server, while the changes after it are read. */
+  /** Runs a full sync: loads the server's snapshot, and meanwhile reads the changes that follow it. */
   async #beginAnew(replication: Replication): Promise<void> {
     const copier = this.#copier;
     await copier.pause();
@@ -342,7 +342,7 @@ class Follower {
     this.#beginCopying();
   }
 
-  /** A server that was rolled back would overwrite newer values in the cluster, so this throws `LossUnconfirmed`. */
+  /** Throws `LossUnconfirmed` if the server was rolled back, since a sync would overwrite newer values in the cluster. */
   async #checkHistory(
     former: FollowedPlace,
     { run, histories, hasSnapshotOnly }: ServerState,

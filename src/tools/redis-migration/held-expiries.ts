@@ -1,5 +1,5 @@
 /**
- * Keeps keys from expiring while the commands of a file are carried out, as Redis does while it loads one. The file has expiry
+ * Suspends key expiry while an append-only file (AOF) is replayed, as Redis does. The file has expiry
  * times that have long passed, but later commands still depend on the key: they extend a session, or increment a counter.
  *
  * To "hold" an expiry, the import moves it far into the future, and moves it back after the last command. Since it remains an ordinary
@@ -33,7 +33,7 @@ export class HeldExpiries {
     return this.#keys.size + this.#hashes.size === 0;
   }
 
-  /** The expiry for a key of a snapshot. It is held only if an earlier pass over the file found commands. */
+  /** The expiry to store for a key from an RDB snapshot. The expiry is held only if an earlier pass found AOF commands in the file. */
   ofSnapshot(key: RedisKey, expiresAtMs: number): number {
     return this.#hasCommands ? this.#held(key, expiresAtMs) : expiresAtMs;
   }
@@ -43,7 +43,7 @@ export class HeldExpiries {
     return this.#hasCommands ? this.#heldField(key, expiresAtMs) : expiresAtMs;
   }
 
-  /** The arguments to send for a command. */
+  /** Returns the command to send, with its expiry time moved if that expiry must be held. */
   ofCommand(words: readonly Buffer[], database: number): readonly Buffer[] {
     this.#hasCommands = true;
     const [, key] = words;
@@ -60,7 +60,7 @@ export class HeldExpiries {
     return heldMs === givenMs ? words : words.with(instant.at, Buffer.from(String(heldMs / instant.unitMs)));
   }
 
-  /** Gives all keys their true expiries, which deletes the expired keys. It is idempotent. */
+  /** Restores the original expiries of all keys, which deletes the expired keys. It is idempotent. */
   async release(send: Send): Promise<void> {
     await forEachAtOnce([...this.#hashes.values()], (key) => releaseFields(send, key));
     await forEachAtOnce([...this.#keys.values()], async ({ database, key }) => {
@@ -101,7 +101,7 @@ async function releaseFields(send: Send, { database, key }: RedisKey): Promise<v
     if (names.length === 0) continue;
     const heldMs = (await send(database, 'HPEXPIRETIME', key, ...fieldWords(names))) as readonly number[];
     const byTime = groupedByExpiry(names.map((name, at) => [name, Number(heldMs[at]) - movedByMs]));
-    // Sent together, the commands share a batch.
+    // The commands are sent concurrently, so that the node can batch them.
     await Promise.all(
       [...byTime]
         .filter(([trueMs]) => isMovable(trueMs))
@@ -114,7 +114,7 @@ function isMovable(expiresAtMs: number): boolean {
   return Number.isInteger(expiresAtMs) && expiresAtMs > 0 && expiresAtMs < movedByMs;
 }
 
-/** The argument of a command that is an absolute expiry time. Append-only files contain no relative expiries. */
+/** Locates the absolute expiry time among a command's arguments. Append-only files contain no relative expiries. */
 function instantIn(
   words: readonly Buffer[],
 ): { readonly at: number; readonly unitMs: number; readonly isOfFields?: boolean } | undefined {
@@ -131,7 +131,7 @@ function instantIn(
   return option < 0 ? undefined : { at: option + 1, unitMs: optionOf(words[option]) === 'exat' ? 1_000 : 1 };
 }
 
-/** The expiry time of `HSETEX` or `HGETEX`. Its option may follow the fields, of which each has `step` words. */
+/** Locates the expiry time in `HSETEX` or `HGETEX`. EXAT or PXAT may come after the fields; each field takes `step` arguments. */
 function fieldInstantIn(words: readonly Buffer[], step: number): ReturnType<typeof instantIn> {
   for (let at = 2; at < words.length; at++) {
     const option = optionOf(words[at]);

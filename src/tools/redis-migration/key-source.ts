@@ -61,7 +61,7 @@ export class KeySource {
       throw error;
     });
     if (client === undefined) return { key: stored, value: undefined };
-    // The remaining time does not depend on the clock of the server, and every Redis version reports it.
+    // Use `PTTL`: unlike an absolute expiry time, it is not affected by clock skew, and every Redis version supports it.
     const [dump, left] = await Promise.all([client.ask('DUMP', key), client.ask('PTTL', key)]);
     if (dump === null || left === hasGone) return { key: stored, value: undefined };
     const expiresAtMs = Number(left) < 0 ? 0 : this.#wallNow() + Number(left);

@@ -34,7 +34,7 @@ export async function* keysInCluster(node: NodeClients): AsyncGenerator<readonly
   }
 }
 
-/** The names of a stored key in Redis databases; empty if no database shows the key. */
+/** The names of a stored key in Redis databases; empty if the key is not visible in any database. */
 function redisKeysOf(stored: Uint8Array): readonly RedisKey[] {
   return databases.flatMap((database) => {
     const key = nameIn(database, stored);

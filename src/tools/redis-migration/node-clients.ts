@@ -55,7 +55,7 @@ export class NodeClients implements Disposable {
     await (this.#moving ??= this.#move().finally(() => (this.#moving = undefined)));
   }
 
-  /** Repeats `work`, also at other nodes, until it gets an answer. It must be safe to repeat. */
+  /** Retries `work` until it gets a reply, failing over to other nodes if necessary. `work` must be idempotent. */
   async ask<Result>(work: (node: this) => Promise<Result>): Promise<Result> {
     for (let tries = 1; ; tries++) {
       const { client } = this;

@@ -2,7 +2,7 @@
  * Skips parts of an RDB snapshot without holding them in memory. A layout string describes the bytes to skip:
  *
  *   s   a string          n   a length          1, 4, 8   that many bytes
- *   f   a score that is written as text         v   values of a module, up to their end
+ *   f   a score that is written as text         v   values of a module, up to their end marker
  *   a   an element of an array: its index, its kind and its value
  *   *   a count; the rest of the layout repeats that many times
  */
@@ -68,12 +68,12 @@ export async function passValue(bytes: PulledBytes, type: number): Promise<void>
   await pass(bytes, layoutOf(type));
 }
 
-/** Skips the next piece of a length-prefixed collection. */
+/** Skips the next element or packed node of a length-prefixed collection. */
 export async function passPiece(bytes: PulledBytes, type: number): Promise<void> {
   await pass(bytes, layoutOf(type).replace(/^.*\*/, ''));
 }
 
-/** Whether the end of a value of this type can be found. */
+/** Whether the layout of this type is known, so that its values can be skipped. */
 export function isKnownType(type: number): boolean {
   return layouts.has(type) || type === arrayType || isStreamType(type);
 }

@@ -23,7 +23,7 @@ export interface PendingKey {
   readonly sinceMs: number;
 }
 
-/** Changes of a key within this time are copied once. */
+/** Minimum pause between two copies of a hot key. All changes during the pause are covered by one copy. */
 const restMsMin = 20;
 
 export class PendingKeys {
@@ -44,7 +44,7 @@ export class PendingKeys {
     return oldest;
   }
 
-  /** Whether a key waits, or is being copied. */
+  /** Whether a key is queued or is being copied. */
   has(key: RedisKey): boolean {
     const name = nameOfKey(key);
     return this.#waiting.has(name) || this.#copying.has(name);

@@ -10,7 +10,7 @@ import { CommandFailure } from '../../program/command-failure.ts';
 
 /** The largest piece of a file, such as an item of a list: this store holds no larger value. */
 const pieceBytesMax = storageLimits.valueBytesCeiling + 1024;
-/** The largest reply of a server: Redis has strings, and so dumps, of up to 512 MiB. */
+/** The largest reply from a server. A Redis string, and therefore its `DUMP`, can have up to 512 MiB. */
 const answerBytesMax = 513 * 1024 * 1024;
 
 /** A piece is too large to keep in memory. The reading position stays before the piece. */
@@ -37,7 +37,7 @@ export class PulledBytes {
     return this.#bytesBefore + this.#reader.at;
   }
 
-  /** Reads a piece. Throws `PieceTooLong`, or `InputEnds` at the end of all bytes. */
+  /** Reads a piece. Throws `PieceTooLong`, or `InputEnds` if the input ends before the piece is complete. */
   async read<Piece>(piece: (reader: DumpReader) => Piece, { isLong = this.#isLive } = {}): Promise<Piece> {
     for (;;) {
       const reader = this.#reader;

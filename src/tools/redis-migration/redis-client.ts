@@ -21,10 +21,10 @@ export interface RedisServer {
   readonly login?: Login | undefined;
 }
 
-/** A server that sends nothing for this long counts as dead. A followed server sends something every ten seconds. */
+/** A server that sends nothing for this long counts as dead. A Redis master pings its replicas every ten seconds. */
 const silenceMsMax = 60_000;
 
-/** The connection failed or was lost. Commands without an answer may have been carried out. */
+/** The connection failed or was lost. Commands that got no reply may still have been executed. */
 export class ConnectionLost extends CommandFailure {}
 
 /** The server is temporarily unable to answer; a retry may succeed. */
@@ -66,7 +66,7 @@ export class RedisClient implements Disposable {
     }
   }
 
-  /** The signal closes the connection. */
+  /** Closes the connection when the signal is aborted. */
   endWith(signal: AbortSignal): void {
     addAbortSignal(signal, this.#socket);
   }
@@ -127,7 +127,7 @@ export class RedisClient implements Disposable {
     const chunks: AsyncIterator<Buffer> = socket[Symbol.asyncIterator]();
     try {
       for (;;) {
-        // The socket's own timer is reset by every write, such as the acknowledgements of a replica.
+        // The socket's idle timeout is not enough, since every write resets it, including a replica's acknowledgements.
         const timer = setTimeout(
           () => socket.destroy(new Error('timed out waiting for data.')),
           silenceMsMax,

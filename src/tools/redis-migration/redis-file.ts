@@ -49,7 +49,7 @@ export async function* entriesOfRedis(
   const { sender, expiries } = options;
   if (!expiries.isEmpty) {
     const run = (): Promise<void> => expiries.release((...words) => sender.repeatable(...words));
-    // The next number belongs to the corrupt entry, where an import of the intact input would resume.
+    // If the input is corrupt, don't use up the next entry number: an import of an intact copy would resume from that entry.
     if (damage === undefined) number++;
     yield { number, bytes: 0, name: () => 'The expiries', read: () => ({ key: undefined, run }) };
   }

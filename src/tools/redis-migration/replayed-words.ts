@@ -1,6 +1,6 @@
 /**
- * Rewrites the commands of an append-only file where this store would refuse them, and another form has the same effect.
- * A server logs a command only if it took effect, so its conditions need no second check.
+ * Rewrites append-only file (AOF) commands that this store would reject into equivalent commands that it supports.
+ * A server logs a command only if it took effect, so the command's conditions can be dropped on replay.
  */
 
 import { optionOf, type Words } from '../../frontends/redis/command-words.ts';

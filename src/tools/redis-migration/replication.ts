@@ -23,7 +23,7 @@ export interface Change {
 }
 
 /**
- * Valkey refuses a snapshot to a replica whose version lacks one of its types. So claim the latest version;
+ * Valkey refuses to send a snapshot to a replica whose version does not support all data types in it. So claim the latest version;
  * unsupported values are reported later.
  */
 const latestVersion = '255.255.255';
@@ -55,7 +55,7 @@ export class Replication implements Disposable {
     if (isContinued) this.#begin();
   }
 
-  /** Throws `ConnectionLost`, or `CommandFailure` if the server refuses followers. The signal closes the connection. */
+  /** Throws `ConnectionLost`, or `CommandFailure` if the server refuses replication. Aborting the signal closes the connection. */
   static async open(server: RedisServer, from: Place | undefined, signal: AbortSignal): Promise<Replication> {
     const client = await RedisClient.connect(server);
     client.endWith(signal);

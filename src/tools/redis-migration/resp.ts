@@ -11,7 +11,7 @@ import { DumpEnds, type DumpReader } from '../../frontends/redis/keys/packed-lis
 
 export type Word = string | Uint8Array;
 
-/** An error that a server has answered; its first word is the error code. */
+/** An error reply from a server; its first word is the error code. */
 export class RedisError extends Error {}
 
 export type RedisReply = string | number | Buffer | null | RedisError | readonly RedisReply[];
@@ -20,7 +20,7 @@ const lineFeed = 0x0a;
 const lineBytesMax = 64 * 1024;
 const wordsMax = 1024 * 1024;
 
-/** The next line, without its end. */
+/** The next line, without its line terminator. */
 export function lineIn(reader: DumpReader): string {
   const end = reader.bytes.indexOf(lineFeed, reader.at);
   if ((end < 0 ? reader.bytes.length : end) - reader.at > lineBytesMax)

@@ -1,7 +1,7 @@
 /**
- * A follower's position in the replication stream, saved in the target cluster. It is valid while the cluster still has the keys
- * that were copied up to there, and no other client has written them. Otherwise the follower starts a full sync and overwrites
- * them.
+ * The position that the follower (follower.ts) has reached in a Redis replication stream, saved in the target cluster. It is valid while
+ * the cluster still has the keys that were copied up to there, and no other client has written them. Otherwise the follower starts a full
+ * sync and overwrites them.
  */
 
 import * as z from 'zod';
@@ -23,7 +23,7 @@ const placeSchema = z.object({
   offset: z.number(),
   /** The database of the next command. */
   database: z.number(),
-  /** The offset up to which changes were several seconds old. A server that lacks any of those changes has lost data. */
+  /** Changes up to this offset were several seconds old when it was saved. A server that lacks any of them has lost data. */
   settled: z.number().optional(),
   /** The server was rolled back: it lacked some of the changes up to `settled`. */
   wasSetBack: z.boolean().optional(),
@@ -38,7 +38,7 @@ const placeSchema = z.object({
 });
 export type FollowedPlace = z.infer<typeof placeSchema>;
 
-/** A follower that was killed may have copied something since it last saved its position. */
+/** A killed follower may have kept copying for this long after it last saved its position. Writes in that period count as its own. */
 const unsavedMsMax = 10_000;
 
 export class SavedPlace {

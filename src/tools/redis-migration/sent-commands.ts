@@ -164,7 +164,7 @@ export class CommandSender implements Disposable {
       const isUnknown = reply instanceof ConnectionLost || reply.message.startsWith('UNKNOWN');
       if (isUnknown && !isRepeatable) throw new KeyRefused(`its outcome is unknown: ${reply.message}`);
       if (!isUnknown && !passing.test(reply.message)) throw new KeyRefused(reply.message);
-      // The node or the cluster is at fault, and not this command.
+      // Fail the whole import, since the problem lies with the node or the cluster, not with this command.
       if (performance.now() > endMs) throw new CommandFailure(reply.message);
       await sleep(pauseMs);
     }

@@ -1,7 +1,7 @@
 /**
  * Parses the RDB snapshots of Redis and Valkey (`dump.rdb`).
  *
- *   REDIS0011 or VALKEY080 · fields about the server · for each database its number and its keys · 0xff · CRC-64 of all before
+ *   REDIS0011 or VALKEY080 · auxiliary fields · for each database, its number and keys · 0xff · CRC-64 of all preceding bytes
  *
  * A key is stored as its expiry, the type of its value, its name, and the value in `DUMP` format (frontends/redis/keys/dumped-value.ts).
  * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the opcodes that can appear instead of a type.
@@ -34,7 +34,7 @@ interface SnapshotKey {
 
 interface SnapshotPart extends SnapshotKey {
   readonly stored: StoredValue;
-  /** A large collection comes in parts: the number of elements before this part. */
+  /** The number of elements before this part. A large collection is split into several parts. */
   readonly first: number;
   /** On the last part of a hash whose fields all expire: the time at which the last field expires. */
   readonly lastFieldMs?: number;
@@ -100,7 +100,7 @@ const passedCodesOf = {
   valkey: new Map(Object.entries({ ...passedCodes, 0xf3: 's*nn' })),
 } as const;
 
-/** A part of a collection is written in one atomic update. */
+/** Limits on one part of a large collection. Each part is written in one atomic update. */
 const partElementsMax = 5_000;
 const partBytesMax = 256 * 1024;
 const limits = { bytesMax: storageLimits.valueBytesCeiling };

@@ -30,13 +30,13 @@ export function storeKeyOf({ database, key }: RedisKey): Buffer {
   const stored = storedKeyOf(found, key);
   if (stored.length > limits.keyBytesMax)
     throw refused(`a key has at most ${limits.keyBytesMax} bytes, not ${stored.length}`);
-  if (key.length === 0) throw refused('a key without a name');
+  if (key.length === 0) throw refused('the key is empty');
   if (found === firstDatabase && nameIn(found, key) === undefined)
     throw refused('this prefix is reserved, and cannot be used in database 0');
   return stored;
 }
 
-/** Whether the store takes keys of this name. */
+/** Whether this key is valid in this store. */
 export function isStorable(key: RedisKey): boolean {
   try {
     return storeKeyOf(key).length > 0;

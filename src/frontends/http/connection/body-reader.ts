@@ -127,7 +127,7 @@ export class BodyReader implements PendingBody {
     this.#resolve(undefined);
   };
 
-  /** The listeners stay attached: removing them costs more than one more call to each. */
+  /** The listeners stay attached: removing them is slower than letting them fire and return early. */
   #settle(): void {
     this.#settled = true;
     this.#reply.clientConnection?.receiving(undefined);

@@ -1,8 +1,9 @@
 /**
  * Admission control for the JavaScript heap, since a process that exhausts it aborts.
  *
- * A short request can take much heap: parsed JSON is up to a hundred times its text, and a stream keeps its subscriptions. So
- * each is charged an estimate before it is built. The budgets are shares of the heap limit, and grow with it.
+ * A short request can take much heap: parsed JSON takes up to a hundred times the size of its text, and an event stream keeps its
+ * subscriptions in memory. So each JSON body and event stream reserves its estimated size first. The budgets are shares of the heap limit,
+ * and grow with it.
  */
 
 import { getHeapStatistics } from 'node:v8';
@@ -18,7 +19,7 @@ export const heapCosts = {
   /** Per JSON value: the parsed value, and its share of a command and its reply. */
   jsonValue: 320,
   stream: 16_384,
-  /** A key or channel of a stream, in addition to its bytes. */
+  /** Overhead per key or channel that an event stream subscribes to, excluding the name's bytes. */
   streamName: 1_024,
   /** A prefix or pattern. It is charged more than it takes, since every change or message is compared with it. */
   streamPattern: 4_096,

@@ -49,7 +49,7 @@ function verdictOfCopies({ level, newest, nodes, hints }: WhyFields): string {
   const remedy =
     silent.length === 0
       ? 'No node has an intact copy: write the key again, or delete it.'
-      : `Only ${silent.join(' or ')} may have an intact copy: start it.`;
+      : `Any intact copy is on a node that did not answer. Start ${silent.join(' and ')}.`;
   return lacking
     .map((node) => {
       const isHinted = hints.some(

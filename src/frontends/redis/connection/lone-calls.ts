@@ -132,7 +132,10 @@ async function runTogether(
 /** An atomic read holds a few kilobytes per key, and does not yield. Atomic updates have a separate, lower limit. */
 const keysReadMax = 10_000;
 
-/** Commands on the node or the whole keyspace run before their transaction without yielding, and may have large replies. */
+/**
+ * Maximum number of server-wide commands, such as INFO or SCAN, in a transaction. They run before its other commands, do not yield, and may
+ * have large replies.
+ */
 const serverCallsMax = 64;
 
 function checkKeysRead(calls: readonly Call[]): void {

@@ -108,7 +108,7 @@ function listpackEntry(reader: DumpReader, code: number): BinaryText {
   if (code < 0xf0) return reader.text(((code & 0x0f) << 8) | reader.byte());
   if (code === 0xf0) return reader.text(reader.take(4).readUInt32LE());
   const size = [2, 3, 4, 8][code - 0xf1];
-  if (size === undefined) throw new RangeError('an entry of a listpack of an unknown kind');
+  if (size === undefined) throw new RangeError('unknown listpack entry encoding');
   return String(reader.integer(size));
 }
 
@@ -128,7 +128,7 @@ function ziplistEntry(reader: DumpReader, code: number): BinaryText {
   if (code === 0x80) return reader.text(reader.take(4).readUInt32BE());
   if (code > 0xf0 && code < 0xfe) return String((code & 0x0f) - 1);
   const size = { 0xc0: 2, 0xd0: 4, 0xe0: 8, 0xf0: 3, 0xfe: 1 }[code];
-  if (size === undefined) throw new RangeError('an entry of a ziplist of an unknown kind');
+  if (size === undefined) throw new RangeError('unknown ziplist entry encoding');
   return String(reader.integer(size));
 }
 

@@ -61,7 +61,7 @@ export const scanCommands: readonly Command[] = [
   defineCommand(
     scanSyntax,
     'generic readonly 2.8.0 request_policy:special response_policy:special nondeterministic_output needs:user',
-    'Examines about COUNT keys, at most 1,000, and returns those that match with the next cursor.',
+    'Examines about COUNT keys, at most 1,000. Returns the next cursor and the matching keys.',
     { run: scan, inScripts: scanInScripts },
   ),
   defineCommand(
