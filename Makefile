@@ -20,7 +20,7 @@ $(INSTALLED): package.json package-lock.json
 	@node scripts/link-runtime.mjs
 	@touch $@
 
-test: install ## every check and test, under ten minutes
+test: install ## every check and test, about twelve minutes on two cores
 	@node scripts/fault-tools.mjs
 	@$(NPM_RUN) test
 
