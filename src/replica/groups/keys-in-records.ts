@@ -58,6 +58,8 @@ export class RecordsOfRequest {
   readonly record: Uint8Array;
   /** Whether the request has asked for another record. */
   hasOthers = false;
+  /** Whether the request has used a key group before groups were enabled. Its caller may have caught that error and continued. */
+  isTooEarly = false;
   readonly #mayHaveOthers: boolean;
   #ofGroups: Map<string, GroupOfRequest> | undefined;
   #ofFirst: GroupOfRequest | undefined;
@@ -98,7 +100,10 @@ export class RecordsOfRequest {
 
   #groupNamed(record: Uint8Array): GroupOfRequest {
     const { keys } = this.groups;
-    if (keys.areAwaited) throw new StoreError(notBegun.code, notBegun.message);
+    if (keys.areAwaited) {
+      this.isTooEarly = true;
+      throw new StoreError(notBegun.code, notBegun.message);
+    }
     const name = keyText(keyBytes(record));
     this.#ofGroups ??= new Map();
     let group = this.#ofGroups.get(name);
