@@ -13,7 +13,7 @@ export interface AnyCollection {
   /** The number of fields, members, items or entries. */
   readonly size: number;
   readonly isLong: boolean;
-  /** The content as B+trees. A small collection builds them anew on each call. */
+  /** The content as B+trees. A small collection rebuilds them on each call. */
   readonly trees: readonly PageTree[];
   /** The whole content serialized as a single value, in the format of collection-codec.ts. */
   readonly inOnePiece: OnePiece;
