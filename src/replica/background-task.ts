@@ -29,7 +29,7 @@ export class BackgroundTask {
     /** Runs one iteration, and returns the milliseconds to wait before the next. */
     readonly iterate: (signal: AbortSignal) => Promise<number>;
     readonly pauseAfterErrorMs: number;
-    /** The delay before the first iteration, such as the time that peers need to connect. A nudge cuts it short too. */
+    /** The delay before the first iteration, for example to give peers time to connect. `nudge` cuts it short too. */
     readonly firstAfterMs?: number;
   }) {
     this.name = options.name;
@@ -55,7 +55,7 @@ export class BackgroundTask {
     this.#endWait();
   }
 
-  /** Aborts the signal of the running iteration, and resolves once that has finished. */
+  /** Aborts the running iteration through its signal, and resolves once that iteration has finished. */
   async stop(): Promise<void> {
     this.#abort.abort();
     this.#endWait();
@@ -72,7 +72,10 @@ export class BackgroundTask {
     }
   }
 
-  /** Uses a plain callback instead of an abort signal, because `nudge` is called for every message from a peer that has come back. */
+  /**
+   * The wait is cancelled by a callback, not by a costlier abort signal, because `nudge` is called for every message from a peer that has
+   * come back.
+   */
   #wait(pauseMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#clock.startTimer(pauseMs, resolve);

@@ -1,8 +1,9 @@
 /**
- * The interface of a node for its frontends (HTTP, Redis) and its operator: client operations with their outcomes as
- * values (`requests/request-outcomes.ts`), inspection of this node's own disk, and status.
+ * The interface that a node offers to its frontends (HTTP, Redis) and to operators: client operations, inspection of the local disk, and
+ * status. Client operations return their outcomes as values (`requests/request-outcomes.ts`).
  *
- * The stability floor is a partition's tombstone GC watermark. The cluster record is the versioned membership and settings.
+ * The stability floor is a partition's tombstone GC watermark. The cluster record is the versioned membership and settings. A key group is
+ * a set of keys that are stored together in one record.
  */
 
 import type { BranchList } from '../core/key-branch.ts';
@@ -43,7 +44,7 @@ import type { Refusal } from './requests/version-check.ts';
 import type { SiblingsApi } from './siblings/siblings-api.ts';
 import type { RequestDurations } from './requests/request-durations.ts';
 
-/** A consistent snapshot of several keys. Reading their values needs `withPages`. */
+/** A consistent snapshot of several keys. Use `withPages` to read their values, since large values are loaded on demand. */
 export type ReadTogether =
   | {
       readonly kind: 'read';
@@ -54,12 +55,12 @@ export type ReadTogether =
     }
   | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 
-/** Inspection of this node's own disk; it never asks another node. */
+/** Inspection of this node's own disk. It never contacts another node. */
 export interface LocalInspection {
   get(key: Uint8Array): Promise<StoredRecord | undefined>;
   /**
-   * Merges a record with the caller's timestamp on this node only, or stores it as a hint for another member. Throws `CLOCK_SKEW` for a
-   * timestamp too far ahead, and `UNKNOWN_NODE` for a hint target or writer that is not a member.
+   * Merges a record into this node's store only, using the caller's timestamp. With `hintFor`, stores it as a hint for that member instead.
+   * Throws `CLOCK_SKEW` if the timestamp is too far ahead, and `UNKNOWN_NODE` if the hint target or the writer is not a member.
    */
   put(record: InspectionRecord, hintFor?: string): Promise<{ readonly changed: boolean }>;
   keys(options: {
@@ -82,12 +83,12 @@ export interface InspectionRecord {
 export interface PeerStatus {
   readonly id: NodeId;
   readonly up: boolean;
-  /** True if the peer answers slowly or not at all, so reads ask others first. */
+  /** True if the peer replies slowly or not at all, so reads prefer other replicas. */
   readonly suspect: boolean;
-  /** Average time of a short reply; undefined before the first. */
+  /** The peer's average latency, measured on small replies; undefined until it has replied. */
   readonly latencyMs: number | undefined;
   readonly incarnation: number | undefined;
-  /** Milliseconds since the peer was last heard; undefined when never. */
+  /** Milliseconds since the last message from the peer; undefined if there has been none. */
   readonly silentMs: number | undefined;
   readonly hintsPending: number;
 }
@@ -101,42 +102,48 @@ export interface RingStatus {
   readonly partitions: number;
   readonly quorum: QuorumSettings;
   readonly partitionsPerNode: readonly { readonly id: NodeId; readonly partitions: number }[];
-  /** The first owner of each partition, in the order of the ring. */
+  /** The first owner of each partition, in ring order. */
   readonly firstOwners: readonly NodeId[];
 }
 
 export interface KeyPlacement {
-  /** 16 hexadecimal digits. */
+  /** The key's token, as 16 hexadecimal digits. */
   readonly token: string;
   readonly partition: number;
   readonly owners: readonly NodeId[];
   readonly fallbacks: readonly NodeId[];
 }
 
-/** Stability floors of the partitions that a node owns; times in wall ms. */
+/** The stability floors of the partitions that a node owns. Times are wall-clock milliseconds. */
 export interface FloorStatus {
   /** The closed timestamp: the node refuses new writes and hints with timestamps up to this time. */
   readonly promiseMs: number;
   readonly partitions: readonly {
     readonly partition: number;
-    /** 0 for none. */
+    /** The partition's floor; 0 if it has none yet. */
     readonly floorMs: number;
     readonly leader: NodeId | undefined;
-    /** Why the floor was blocked at the last attempt, if this node leads the partition, or that its leader is down. Otherwise empty. */
+    /**
+     * Why the floor is not advancing; empty if no reason is known. The partition's leader reports what blocked its last attempt. Other
+     * nodes report only that the leader is down.
+     */
     readonly reason: string;
   }[];
-  /** Obsolete versions from below a floor that were refused on arrival, or dropped while this node recovered from a data loss. */
+  /**
+   * Strays are obsolete versions from below a floor. These fields count the strays refused on arrival, and the strays dropped while this
+   * node recovered from data loss.
+   */
   readonly straysRefused: number;
   readonly straysDropped: number;
-  /** New writes and hints that were refused because they were not above the closed timestamp. */
+  /** The number of new writes and hints refused because their timestamps were at or below the closed timestamp. */
   readonly lateWritesRefused: number;
-  /** Keys purged since the start, and the bytes that they still occupy on disk. */
+  /** The number of keys purged since this node started, and the bytes that they still occupy on disk. */
   readonly collectedKeys: number;
   readonly collectedBytes: number;
 }
 
 export interface HintStatus {
-  /** Hints that this node keeps for others now. */
+  /** The number of hints that this node currently stores for other nodes. */
   readonly count: number;
   readonly bytes: number;
   readonly targets: readonly HintSummary[];
@@ -148,7 +155,7 @@ export interface HintStatus {
   readonly cancelled: number;
   /** Hints dropped because their target refused them as older than the stability floor. */
   readonly stale: number;
-  /** Hints that no node could store, and hints skipped because their target is up but overloaded. */
+  /** `refused` counts hints that no node could store. `leftOut` counts hints skipped because their target was up but overloaded. */
   readonly refused: number;
   readonly leftOut: number;
   /** Hints refused here because the size limit was reached. Anti-entropy repairs those writes. */
@@ -158,25 +165,25 @@ export interface HintStatus {
 
 /** Operator actions: explain a key, check whether the node may be stopped, and maintain stored data. */
 export interface OperatorApi {
-  /** Tells whether the cluster can do without this node now. Asks every other member; never rejects. */
+  /** Reports whether this node can safely be stopped now. Queries every other member. Never rejects. */
   spare(): Promise<SpareStatus>;
   /** Shows every member's versions and hints of a key, and how each arrived. Never rejects. */
   why(key: Uint8Array): Promise<KeyTrace>;
   /**
-   * Syncs now with every live peer that shares partitions, in both directions, even if the Merkle hashes in heartbeats are equal or
-   * anti-entropy is switched off. `partitions` limits the repair to some partitions. Resolves when all peers are done; never rejects.
+   * Runs a two-way repair with every live peer that shares partitions with this node. It runs even if anti-entropy is disabled, or if the
+   * Merkle hashes in heartbeats match. `partitions` limits the repair to those partitions. Resolves when all peers are done. Never rejects.
    */
   repair(options: {
     readonly partitions?: readonly number[] | undefined;
     readonly onProgress?: (report: RepairReport) => void;
   }): Promise<RepairReport>;
-  /** Re-reads all stored data now, at high speed. Rejects with `OVERLOADED` while a scrub is running. */
+  /** Reads and verifies all stored data now, faster than an automatic scrub. Rejects with `OVERLOADED` if a scrub is already running. */
   scrub(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport>;
   /** The state of this node's scrubs, automatic and requested. */
   scrubbing(): ScrubStatus;
   /** Frees the disk space of superseded and purged versions. */
   compact(): Promise<void>;
-  /** Makes a consistent copy of the store in a new folder of the data directory, by hard links. */
+  /** Uses hard links to create a consistent copy of the store in a new folder of the data directory. */
   backup(path: string): Promise<void>;
 }
 
@@ -187,22 +194,22 @@ export interface MemberStatus {
   readonly isUp: boolean;
   /** Milliseconds since this node's last contact with the member; undefined if there was none. */
   readonly silentMs: number | undefined;
-  /** The other members that reach this member. */
+  /** The other members that can reach this member. */
   readonly heardBy: readonly NodeId[];
-  /** The partitions that the member still has to fetch; undefined if it has not reported that. */
+  /** The number of partitions that the member still has to fetch; undefined if it has not reported the number. */
   readonly toFetch: number | undefined;
-  /** Its program version; undefined if it does not report one. */
+  /** The member's software version; undefined if it has not reported a version. */
   readonly program: string | undefined;
   /** The highest compatibility level that both the member and this node support; undefined while the member is down. */
   readonly speaks: number | undefined;
 }
 
-/** A removed member. If it comes back, it hands over the records that only it has. */
+/** A member that was removed from the cluster. If it comes back, it hands over the records that no other node has. */
 export interface RemovedMember {
   readonly member: ClusterMember;
   readonly isUp: boolean;
   readonly silentMs: number | undefined;
-  /** The records and hints that the member still has to hand over; undefined while it is down. */
+  /** The number of records and hints that the member still has to hand over; undefined while it is down. */
   readonly toHandOver: number | undefined;
 }
 
@@ -213,31 +220,31 @@ export interface RemovedMember {
 export interface MembersApi {
   readonly record: ClusterRecord;
   readonly regions: RegionsApi;
-  /** The version of this node's program. */
+  /** This node's software version. */
   readonly program: string | undefined;
-  /** Asks every other member which members it reaches. */
+  /** Returns the status of each member. Asks every other member which members it can reach. */
   status(): Promise<readonly MemberStatus[]>;
   /** Former members that may come back. */
   removed(): readonly RemovedMember[];
   plan(): Plan;
-  /** Adds members that own nothing yet. Resolves to the record with which they can start. */
+  /** Adds members, which initially own no partitions. Resolves to the cluster record that they need to start. */
   join(members: readonly ClusterMember[]): Promise<ClusterRecord>;
   wish(wishes: ReadonlyMap<NodeId, MemberWish>): Promise<ClusterRecord>;
   /** Starts the rebalance that `plan` shows for this version of the record. */
   apply(options: { readonly version: number; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
   cancel(): Promise<ClusterRecord>;
-  /** The shared settings in force. `record.settings` has only the settings that `set` has changed. */
+  /** The cluster-wide settings in effect. By contrast, `record.settings` contains only the settings that were changed with `set`. */
   readonly settings: Required<SharedSettings>;
   /**
-   * Changes cluster-wide settings; omitted settings keep their values. A changed setting overrides the nodes files. With `from`, this is a
-   * compare-and-set: it has an effect only if the current settings are still those of `from`.
+   * Changes cluster-wide settings; omitted settings keep their values. A changed setting overrides the value in each node's configuration
+   * file. With `from`, this is a compare-and-set: it takes effect only if the current settings still equal `from.settings`.
    */
   set(settings: SharedSettings, from?: Pick<ClusterRecord, 'settings'>): Promise<ClusterRecord>;
   /** Raises the compatibility level to the highest that all members support; see `core/ring/cluster-level.ts`. */
   upgrade(): Promise<ClusterRecord>;
   /**
-   * Removes members that are permanently lost, even if the remaining members are no majority. Records that only the lost members had are
-   * lost. If such a member is running after all, the remaining members refuse it.
+   * Removes members that are permanently lost, even if the remaining members do not form a majority. Records that existed only on those
+   * members are lost. If such a member turns out to be running, the remaining members reject it.
    */
   giveUp(lost: readonly NodeId[]): Promise<ClusterRecord>;
 }
@@ -246,13 +253,13 @@ export interface NodeApi {
   readonly members: MembersApi;
   readonly id: NodeId;
   readonly incarnation: number;
-  /** The cluster time in wall milliseconds. Expiries are checked against it. */
+  /** The cluster time, in wall-clock milliseconds. Expiry times are compared with it. */
   wallNow(): number;
-  /** The bounds of the current time, which atomic updates use to set and check expiries. */
+  /** The lower and upper bounds on the current time, which atomic updates use to set and check expiry times. */
   timeBounds(): TimeBounds;
   /** The current time of the hybrid logical clock. It is later than `wallNow` if all clocks ran ahead and were then set back. */
   timestampNow(): number;
-  /** Takes client requests in batches: all requests of one tick in one call. */
+  /** The batch interface for client requests: all requests of one event-loop tick are submitted in one call. */
   readonly requests: ClientRequests;
   /** `put`, `get` and `delete` send a single request and return a `Promise`. */
   put(request: PutRequest): Promise<WriteOutcome>;
@@ -265,24 +272,27 @@ export interface NodeApi {
   /** Pub/sub. */
   readonly messages: MessagesApi;
 
-  /** The node that the cluster advertises to clients that want a single address. */
+  /** Selects the node that the cluster advertises to clients that need a single address. */
   readonly naming: NamingApi;
 
-  /** Set by `serveCaches`. */
+  /** Cache eviction; undefined until `serveCaches` sets it. */
   caches: CachesApi | undefined;
 
   /**
-   * Calls `onNews` once a replica of the key holds a version other than `known`, and after each further version. Some calls are spurious. A
-   * caller that reads the key first, and again at each call, misses no change. Returns the function that cancels the watch.
+   * Calls `onNews` as soon as a replica of the key holds a version other than `known`, and again after each later version. Some calls are
+   * spurious. To miss no change, read the key before watching it, and again on each call. Returns a function that cancels the watch.
    */
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void;
 
-  /** The number of watched keys. A key counts until its replicas have replied, which is some time after its last watch was cancelled. */
+  /**
+   * The number of watched keys. After its last watch is cancelled, a key is still counted until its replicas have replied to the pending
+   * polls.
+   */
   watchedKeys(): number;
 
-  /** Gives access to the pages of a large collection that was read; undefined for any other value. */
+  /** If the read returned a large collection, gives access to its B+tree pages. Returns undefined for any other value. */
   pagesOf(outcome: ReadOutcome): TreePages | undefined;
-  /** Collections larger than this are stored as B+trees of pages. Infinity while some member can't read that format. */
+  /** The size above which a collection is stored as a B+tree of pages; `Infinity` until every member can read that format. */
   readonly treesFromBytes: number;
   /** True once every member can read hashes with per-field expiries. */
   readonly storesFieldExpiries: boolean;
@@ -293,11 +303,13 @@ export interface NodeApi {
   change<Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>>;
   /** An atomic update of several keys. */
   changeTogether<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>>;
-  /** Reads a consistent snapshot of several keys. `key` is any of them, and `keys` lists the rest as far as they are known. */
+  /** Reads a consistent snapshot of several keys. `key` is any one of them, and `keys` lists the others that are known in advance. */
   readTogether(request: KeyRequest & Pick<ChangeTogetherRequest<unknown>, 'keys'>): Promise<ReadTogether>;
-  /** True if every member supports transactions, so that `changeTogether` and `readTogether` take keys without a common key group. */
+  /**
+   * True if every member supports transactions. `changeTogether` and `readTogether` then accept keys that are not in the same key group.
+   */
   readonly supportsTransactions: boolean;
-  /** The name of the group of a key; undefined for a key that is in none. */
+  /** The name of the key group that contains the key; undefined if the key is not in a group. */
   groupOf(key: Uint8Array): Uint8Array | undefined;
 
   /** True for an active-active key, which every region writes independently. `change` refuses such a key. */
@@ -305,19 +317,21 @@ export interface NodeApi {
   /** True if this node is a replica of the key and all writes of the key need consensus. An atomic update is then as fast as a write. */
   isUnderConsensus(key: Uint8Array): boolean;
   /**
-   * Resolves once W replicas in another region hold the current version of a key, or a later one. Resolves to a refusal if that can't be
-   * confirmed in time.
+   * Resolves to undefined once W replicas in another region hold the key's current version or a later version. Resolves to a refusal if
+   * this can't be confirmed before the timeout.
    */
   reachRegion(
     request: Pick<RequestOptions, 'timeoutMs'> & { readonly key: Uint8Array },
   ): Promise<Refusal | undefined>;
 
   /**
-   * Lists keys from a token on, reading each partition from R of its replicas. A page stops once it has `limit` keys. It may have many
-   * more, or none even though a next page exists.
+   * Lists keys starting at a token, reading each partition from R of its replicas. `limit` is a soft limit: a page may contain many more
+   * keys, and may be empty even though another page follows.
    */
   scan(request: ScanRequest): Promise<ScanOutcome>;
-  /** The first segments (prefixes) of the cluster's keys, with estimated counts. Only the records of key groups are read from disk. */
+  /**
+   * Lists the top-level key prefixes in the cluster, with estimated key counts. Only the records of key groups have to be read from disk.
+   */
   branches(): Promise<BranchList>;
 
   readonly local: LocalInspection;
@@ -327,7 +341,7 @@ export interface NodeApi {
   ring(): RingStatus;
   placementOf(key: Uint8Array): KeyPlacement;
   hints(): HintStatus;
-  /** The stability floors, up to which tombstones are purged, and why a floor is blocked. */
+  /** The status of tombstone GC: each partition's stability floor, and the reason if it is blocked. */
   floor(): FloorStatus;
   antiEntropy(): AntiEntropyStatus;
   peers(): readonly PeerStatus[];
@@ -336,15 +350,15 @@ export interface NodeApi {
   admission(): AdmissionStatus;
   /** True if so many requests are queued that frontends should stop reading from connections with a pending request. */
   readonly isCrowded: boolean;
-  /** Calls `listener` with the number of stalls of this process so far: now, and after each further one. */
+  /** Calls `listener` with the number of times that this process has stalled: once immediately, and again after each stall. */
   followStalls(listener: (stalls: number) => void): void;
   /**
-   * True if the client has disconnected, and may have sent its request before the end of a recent stall of this process. Such a request
-   * must not run.
+   * True if the client has disconnected, and its request may have been sent before or during a recent stall of this process. Such a request
+   * must not be executed.
    */
   isLeftBehind(client: WaitingClient): boolean;
-  /** The latencies of client requests since the start. */
+  /** The latencies of client requests since this node started. */
   readonly durations: Pick<RequestDurations, 'read' | 'write' | 'change'>;
-  /** Counters since the start, by name. */
+  /** The values of all counters since this node started, by name. */
   counters(): Readonly<Record<string, number>>;
 }

@@ -1,4 +1,4 @@
-/** The parts that a node is built from: its settings, its ports, its store and its files. */
+/** The dependencies of a node: its settings, its platform interfaces (clock, network), its store and its files. */
 
 import type { NodeConfig } from '../core/config.ts';
 import type { Checksum } from '../core/crc32.ts';
@@ -16,7 +16,10 @@ import type { NodeIdentity } from './peers/node-identity.ts';
 export interface NodeOptions {
   readonly config: NodeConfig;
   readonly identity: NodeIdentity;
-  /** True while the cluster is new: only this release has used the disk, and the members have not chosen a cluster record yet. */
+  /**
+   * True while the cluster is new: no earlier release has used the disk, and the members have not yet agreed on a cluster record
+   * (membership and settings).
+   */
   readonly isNew: boolean;
   readonly store: Store;
   readonly transport: Transport;
@@ -24,13 +27,13 @@ export interface NodeOptions {
   readonly random: Random;
   readonly observer: Observer;
   readonly checksum: Checksum;
-  /** The version of the program, for operators. */
+  /** The software version, which is shown to operators. */
   readonly program?: string | undefined;
-  /** The highest compatibility level that the node supports; by default the highest of this release. */
+  /** The highest compatibility level that the node supports. Defaults to the highest level of this release. */
   readonly speaks?: number | undefined;
   /** Receives the spans of traced requests; absent if tracing is off. */
   readonly tracing?: Tracing | undefined;
-  /** Receives the lengths of peers' logs, which reveal a rolled-back disk at their next start. */
+  /** Receives the length of each peer's log, so that a rolled-back disk can be detected when the peer restarts. */
   readonly onPeerLog: OnPeerLog;
   readonly members: Pick<MembershipOptions, 'file' | 'founded' | 'diskOf' | 'adoptedId' | 'onGone'> & {
     /** Called before this node switches to a new cluster record (membership and settings). */

@@ -1,9 +1,9 @@
 /**
- * The life cycle of a node's process: the order in which its components are opened and closed, and the in-process restart after its disk
+ * The life cycle of a node's process: the order in which its components are opened and closed, and the in-process restart when the disk
  * turns out to be an old copy.
  *
  * The server (`server/compose-node.ts`) and the simulator (`sim/sim-node.ts`) both start their nodes with this module, so simulated crashes
- * hit the same sequence as in production.
+ * exercise the same sequence as in production.
  *
  * One process may run several incarnations of its node, called "lives" in the code. When a peer reveals that the disk was lost or rolled
  * back, the store stays open, but the node and its connections are re-created. So no message of the old incarnation can be mistaken for a
@@ -46,25 +46,27 @@ import { loadOwnState, NodeIdentity } from './peers/node-identity.ts';
 /** The connections to peers and clients, which are re-created for each incarnation. */
 export interface LifePorts {
   readonly transport: Transport;
-  /** Starts to accept clients once the node serves, and adds the matching shutdown to `opened`. */
+  /** Starts accepting clients once the node is running, and adds the corresponding shutdown step to `opened`. */
   readonly openToClients: (node: DynamoNode, opened: ClosingOrder) => Promise<void>;
 }
 
-/** The machine that a node runs on: its configuration, its ports and its own start-up steps. */
+/**
+ * The environment that a node runs in: its configuration, its platform interfaces (disk, clock, network) and its specific start-up steps.
+ */
 export interface Machine extends Pick<
   NodeOptions,
   'clock' | 'random' | 'observer' | 'checksum' | 'program' | 'speaks' | 'tracing'
 > {
-  /** Lists the initial members. Members that joined later are only in the cluster record. */
+  /** The node's configuration. It lists only the initial members; members that joined later appear only in the cluster record. */
   readonly config: NodeConfig;
-  /** The address of a member in the configuration; it wins over the address in the cluster record. */
+  /** Returns a member's configured addresses, which take precedence over the addresses in the cluster record. */
   readonly placeOf: (id: NodeId) => Pick<ClusterMember, 'address' | 'clients'> | undefined;
-  /** The record with which a node joins a cluster. A disk that already has a record keeps its own. */
+  /** The cluster record that this node received when it joined. Ignored if the disk already has a cluster record. */
   readonly joined?: ClusterRecord | undefined;
   readonly disk: Disk;
-  /** Locks the data directory for this process, or refuses the start. Adds the unlock to `opened`. */
+  /** Locks the data directory for this process, or throws if it can't. Adds the unlock step to `opened`. */
   readonly claimDisk: (opened: ClosingOrder) => Promise<void>;
-  /** Converts the data files of an earlier release. This may start a new disk generation. */
+  /** Converts the data files of an earlier release. This may start a new disk generation, which tells peers that the log was replaced. */
   readonly convertData?: () => Promise<void>;
   readonly openStore: () => Promise<Store>;
   readonly portsFor: (life: {
@@ -75,18 +77,18 @@ export interface Machine extends Pick<
     /** The other members. */
     readonly peers: readonly PeerPlace[];
   }) => LifePorts;
-  /** The process must exit: another process has its node id, or the next incarnation can't start. */
+  /** Called when the process must exit, because another process has the same node id or the next incarnation can't start. */
   readonly onFatal: (reason: string) => void;
-  /** The node has left the cluster, or was removed, so the process must exit. `onFatal` by default. */
+  /** Called when the process must exit because the node has left the cluster or was removed. Defaults to `onFatal`. */
   readonly onGone?: (reason: string) => void;
 }
 
-/** Refuses the start of a node whose disk belongs to a former member. */
+/** Thrown at start-up if the disk belongs to a former member of the cluster. */
 export class FormerMember extends StoreError {
   constructor(reason: string) {
     const remedy =
-      'To add it again, start it with --join and an empty data directory, or without --join if its whole region is being re-created';
-    super('CONFIG_INVALID', `${reason}. ${remedy}; this data directory can't be used`);
+      'To add the node again, start it with --join and an empty data directory. Omit --join if its whole region is being re-created';
+    super('CONFIG_INVALID', `${reason}. This data directory can't be reused. ${remedy}`);
   }
 }
 
@@ -101,7 +103,7 @@ export class NodeProcess {
   /** Components of the current incarnation. */
   readonly #lifeParts = new ClosingOrder();
   #node: DynamoNode | undefined;
-  /** The switch to the next incarnation, if it is in progress. Never rejects. */
+  /** Resolves when any switch to the next incarnation has finished. Never rejects. */
   #changing: Promise<void> = Promise.resolve();
   #isStopping = false;
 
@@ -118,13 +120,13 @@ export class NodeProcess {
     this.#clusterIdentity = new ClusterIdentity(parts.knownPeers, machine.observer);
   }
 
-  /** Resolves once the node serves. A failed start leaves neither a lock nor a port behind. */
+  /** Resolves once the node is serving. If the start fails, the lock is released and all ports are closed. */
   static async start(machine: Machine): Promise<NodeProcess> {
     const { config, disk, random, observer, joined } = machine;
     const processParts = new ClosingOrder();
     try {
       await machine.claimDisk(processParts);
-      // Checks that can refuse the start come first. The store refuses data of a newer version without changing it.
+      // Run the checks that can abort the start first. The store rejects data from a newer release without modifying it.
       let previous = await loadOwnState(disk, config);
       const clusterFile = await ClusterFile.open(disk);
       const gone = clusterFile.state?.gone;
@@ -137,14 +139,14 @@ export class NodeProcess {
       processParts.add(() => store.close());
       if (clusterFile.isDamaged) {
         const message =
-          'cluster.json is corrupt: all partitions are synced again, and a membership vote may have been lost';
+          'cluster.json is corrupt. This node will resync all its partitions, and may have forgotten its vote on a membership change';
         observer.log('warn', 'cluster-file.rejected', message);
         // A new disk generation tells the other members that this node may have forgotten a vote.
         await beginGeneration(disk, random);
         previous = await loadOwnState(disk, config);
       }
       if (joined !== undefined && clusterFile.state?.record === undefined) {
-        // The nodes file of a joining node may differ from the list of members.
+        // The configuration file of a joining node may not match the cluster's membership, so the membership must not follow the file.
         await clusterFile.update(() => ({ record: { ...joined, followsFile: false }, vouched: new Set() }));
       }
       const { logEntries } = store.status();
@@ -155,8 +157,8 @@ export class NodeProcess {
         foundingLevel !== firstLevel &&
         upgrade !== 'manual'
       ) {
-        // Until the members choose a cluster record, this `head` (version and compatibility level) shows that no earlier release has used
-        // this disk.
+        // Save an initial `head` (version and compatibility level). Until the members agree on a cluster record, it proves that no earlier
+        // release has used this disk.
         const head = { version: foundingVersion, level: foundingLevel ?? firstLevel };
         await clusterFile.update((state) => ({ ...state, head }));
       }
@@ -182,8 +184,8 @@ export class NodeProcess {
   }
 
   /**
-   * Hands the advertised address to another node, answers the requests in flight, closes the store with a checkpoint, and releases the
-   * disk.
+   * Stops gracefully: hands the role of advertised node to a peer, replies to the requests in flight, closes the store with a checkpoint,
+   * and unlocks the data directory.
    */
   async stop(): Promise<void> {
     this.#isStopping = true;
@@ -253,7 +255,7 @@ export class NodeProcess {
     begun.resolve();
   }
 
-  /** Stops this node permanently, and marks its disk: a restart with it would bring back deleted keys. */
+  /** Stops this node permanently. Marks the disk as unusable, because restarting from it would resurrect deleted keys. */
   async #leave(reason: string): Promise<void> {
     const { observer, onFatal, onGone = onFatal } = this.#machine;
     try {
@@ -264,7 +266,7 @@ export class NodeProcess {
     onGone(reason);
   }
 
-  /** Saves the partitions for which this node vouches. An edited nodes file may have given it other partitions. */
+  /** Saves the set of partitions for which this node vouches. Its partitions may have changed if the nodes file was edited. */
   async #noteVouched(record: ClusterRecord): Promise<void> {
     const { config, observer } = this.#machine;
     const file = this.#clusterFile;
@@ -286,15 +288,18 @@ export class NodeProcess {
     await this.#lifeParts.closeAll();
   }
 
-  /** Handles a disk that was lost or rolled back: the node continues as a new actor that vouches for nothing. */
+  /**
+   * Handles a disk that was lost or rolled back. The node restarts under a new actor id (its identity as a writer), and vouches for no
+   * partition.
+   */
   async #changeLife(identity: NodeIdentity, by: NodeId, known: NodeLife): Promise<void> {
     if (this.#isStopping) return;
     const { observer, onFatal } = this.#machine;
     observer.log(
       'error',
       'node.rolled-back',
-      `the data directory was lost or set back to an older copy: this is ${describeLife(identity.self)}, ` +
-        `but ${by} has met ${describeKnownLife(known, identity.self)}. It continues as a new actor, and its ` +
+      `the data directory was lost or rolled back to an older copy: this is ${describeLife(identity.self)}, ` +
+        `but ${by} has already seen ${describeKnownLife(known, identity.self)}. This node restarts as a new incarnation. Its ` +
         'replies do not count toward read quorums until it is in sync with the other replicas',
     );
     try {
@@ -306,14 +311,14 @@ export class NodeProcess {
         incarnation: next.incarnation,
       });
     } catch (error) {
-      onFatal(`it cannot restart as a new incarnation: ${errorMessageOf(error)}`);
+      onFatal(`failed to restart as a new incarnation: ${errorMessageOf(error)}`);
     }
   }
 }
 
 /**
- * Refuses a nodes file that drops every replica that some keys may have had. No node could fetch the records of these keys, and this node
- * would report that they don't exist.
+ * Throws if the nodes file was edited to drop so many nodes that some keys may have no replica left. No node could fetch those keys, and
+ * this node would report that they don't exist.
  */
 function refuseLosingCopies(
   config: NodeConfig,
@@ -334,7 +339,7 @@ function refuseLosingCopies(
   );
 }
 
-/** The chosen version and compatibility level of the cluster, while the nodes file still determines its members. */
+/** Returns the cluster's agreed version and compatibility level, for use while the membership still comes from the nodes file. */
 function headOf(
   state: ClusterState | undefined,
   { foundingLevel }: Pick<NodeConfig, 'foundingLevel'>,
@@ -349,14 +354,14 @@ function letInBy({ members, removed = [], regions }: ClusterRecord): readonly Re
   return [...members, ...removed, ...(regions?.others ?? []).flatMap(({ nodes }) => nodes)];
 }
 
-/** The address of a member that is only simulated. */
+/** Placeholder addresses for a simulated member. */
 const nowhere = { address: '', clients: '' };
 
-/** The closing steps of opened parts, run in reverse order. */
+/** A stack of clean-up steps, which run in reverse order of registration. */
 export class ClosingOrder {
   readonly #opened: (() => Promise<void>)[] = [];
 
-  /** Adds a step that runs before all earlier ones. */
+  /** Adds a step, which will run before all steps that were added earlier. */
   add(close: () => Promise<void>): void {
     this.#opened.push(close);
   }
@@ -368,7 +373,7 @@ export class ClosingOrder {
 }
 
 /**
- * Starts an incarnation later than `known`, an incarnation that a peer has seen but this disk has no record of. The node of the previous
+ * Starts an incarnation that is later than `known`. A peer has seen `known`, but this disk has no record of it. The node of the previous
  * incarnation must have stopped.
  *
  * The order matters. The store first records durably that this node vouches for nothing, and only then does the node get the incarnation
@@ -380,7 +385,7 @@ export async function beginNextLife(
   store: Store,
   known: NodeLife,
 ): Promise<NodeIdentity> {
-  // A store that began empty has lost all of its data, not a part.
+  // If the store started empty, the disk was lost entirely rather than rolled back.
   await store.stopVouching(store.status().doubt === 'fresh' ? 'lost' : 'rolled-back');
   return await identity.nextLife(known, store.status().logEntries);
 }

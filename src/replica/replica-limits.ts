@@ -5,232 +5,275 @@ const mebibyte = 1024 * kibibyte;
 
 export const replicaLimits = {
   /**
-   * The size of the table in which a node remembers when it last wrote each key with siblings: a power of two, 2 MiB. Doubling it halves
-   * the growth of causal contexts between two advances of the stability floor (the tombstone GC watermark).
+   * The number of slots in the hash table that records when this node last wrote each key with siblings. It is a power of two, and the
+   * table takes 2 MiB. Doubling it halves the rate at which causal contexts grow, until tombstone GC trims them.
    */
   siblingWriteSlots: 1 << 18,
-  /** How long a node retries a change of the cluster record (membership and settings): several Paxos rounds. */
+  /** How long a node retries an update of the cluster record (membership and settings). This allows for several Paxos rounds. */
   recordRoundsMsMax: 10_000,
-  /** How long a node waits for members to receive a chosen record, before it switches to that record itself. */
+  /** How long a node waits for the other members to receive a newly chosen cluster record, before switching to that record itself. */
   recordToldMs: 200,
-  /** How long peers must reject a node as unknown before it exits: a node that has just started may not have reached the majority yet. */
+  /** How long a node keeps running while peers reject it as unknown. A node that has just started needs this time to reach a majority. */
   strangerGraceMs: 5_000,
-  /** The queued requests of a later epoch, which wait until this node serves that epoch. That takes an fsync or two. */
+  /**
+   * The maximum number of queued peer requests from a later placement epoch. They wait until this node enters that epoch, which takes an
+   * fsync or two.
+   */
   earlyRequestsMax: 4_096,
   /**
-   * Peers that a node probes at each heartbeat, in rotation. With their answers that is 24 messages a second, and a rotation among
-   * 100 nodes takes 8.5 s.
+   * The number of peers that a node probes per heartbeat, round-robin. Including replies, that is 24 messages per second, and probing 100
+   * nodes takes 8.5 s.
    */
   probesPerHeartbeat: 6,
   /**
-   * The named node is the node that the cluster advertises to clients that want a single address. Changes of it within this time share one
+   * The cluster advertises one node to clients that need a single address. Changes to that choice within this window are batched into one
    * announcement, which costs two round trips with each peer.
    */
   namingAnnounceMs: 10,
-  /** How long the named node, when it stops, waits for peers to pick a successor. That takes milliseconds unless a peer is frozen. */
+  /** How long the advertised node waits at shutdown for its peers to pick a successor. That takes milliseconds unless a peer is frozen. */
   handOverMsMax: 3_000,
   /**
-   * A node that can no longer be the named node disconnects Sentinel clients for this multiple of `timing.peerDownAfterMs`. By then no peer
-   * advertises it.
+   * When a node becomes unfit to be the advertised node, it keeps disconnecting Sentinel clients for `timing.peerDownAfterMs` times this
+   * factor. After that, no peer still advertises it.
    */
   shedClientsFactor: 3,
   /**
-   * If a consensus round waits this long for a silent peer, the peer is probed, and gets the same time to reply. That is rare under load.
+   * How long a consensus round lets a peer stay silent before probing it, which is rarely needed under load. The probe has the same
+   * timeout.
    */
   quietPeerMs: 50,
   /**
-   * The maximum records of one atomic read, which all stay in memory, and how many are read at a time, so that other requests can run in
-   * between.
+   * The maximum number of records in one atomic read, all of which stay in memory. They are read in batches of `recordsReadAtOnce`, so that
+   * other requests can run in between.
    */
   recordsReadTogetherMax: 50_000,
   recordsReadAtOnce: 1_000,
-  /** Requests without a reply yet, per peer. A paused peer can't pile up more. */
+  /** The maximum number of unanswered requests per peer, which bounds the backlog for a paused peer. */
   peerRequestsInFlightMax: 16_384,
-  /** A node exits if peers report for this long that its id is in use: a dead process would have fallen silent by then. */
+  /**
+   * A node exits if peers keep reporting for this long that its id is in use. If the other process were dead, they would have noticed by
+   * then.
+   */
   idInUseGraceMs: 10_000,
   /**
-   * The window over which the durations of requests are averaged. It holds many requests, and is short
-   * compared with the time that clients wait.
+   * The window over which admission control averages request durations. It is long enough to cover many requests, and short compared with
+   * client timeouts.
    */
   admissionWindowMs: 100,
-  /** The length of the admission queue. Further requests are refused immediately. */
+  /** The maximum length of the admission queue. Further requests are refused immediately. */
   admissionQueueMax: 4_096,
-  /** From this queue length on, a connection with a pending request is not read any further. */
+  /** The admission queue length at which frontends stop reading from connections that have a pending request. */
   admissionCrowdedFrom: 1_024,
   /**
-   * The maximum wait for admission, but never more than half of the request's timeout. Longer waits would mean fewer refusals, but clients
-   * time out, and lose their connection, after a second or more.
+   * The maximum time that a request waits for admission; the wait is also capped at half of the request's timeout. Longer waits would mean
+   * fewer refusals, but after a second or more clients time out and drop their connections.
    */
   admissionWaitMsMax: 750,
   /**
-   * How long a starting node lets clients wait for its peers. Peers are dialled at once, and again within
-   * this time.
+   * How long a starting node holds client requests while it connects to its peers. It dials each peer immediately, and retries within this
+   * time.
    */
   firstContactMsMax: 2_000,
   /**
-   * The maximum bytes in flight of values larger than `batchBytesMax`. An even larger value is written alone. A slow disk fsyncs this much
-   * in a second.
+   * The maximum total bytes of large writes (values above `batchBytesMax`) in flight. A slow disk fsyncs this much in a second. A value
+   * that exceeds this limit is written on its own.
    */
   longWriteBytesMax: 8 * mebibyte,
-  /** The maximum wait of such writes for admission: long enough to write all of `bodyBytesInFlightMax`. */
+  /** The maximum time that a large write waits for admission. It is long enough to write `bodyBytesInFlightMax` bytes. */
   longWriteWaitMsMax: 30_000,
   /** How often queued requests are checked for disconnected clients. A wait may exceed its limit by this much. */
   admissionSweepMs: 50,
-  /** The delay between two scans for keys that have yet to be moved into their key groups, and the delay when there are no such keys. */
+  /**
+   * A key group stores several keys in one record. `intakePauseMs` is the delay between scans for keys to migrate into their groups.
+   * `intakeRestMs` is the delay when there is nothing to migrate.
+   */
   intakePauseMs: 500,
   intakeRestMs: 5_000,
-  /** The groups that a scan reads at once: about one RPC of small groups. */
+  /** The number of key groups that a scan reads per batch. If the groups are small, a batch fills about one RPC. */
   groupsReadAtOnce: 256,
-  /** The elements of a large collection that one update migrates into a group. */
+  /** The maximum number of elements of a large collection that one update migrates into a key group. */
   entriesCopiedAtOnce: 10_000,
-  /** The keys of a group that a scan lists at a time, so that only their pages are in memory. */
+  /** The number of keys that a scan lists from a key group per batch, so that only one batch's pages are in memory. */
   keysListedAtOnce: 1_000,
   /** Each update of a key group also removes expired keys: at most the number of keys that it adds, plus this many. */
   expiredPerChange: 100,
-  /** The maximum updates in one consensus round: about as many as queue up for a hot counter during a round. */
+  /** The maximum number of updates in one consensus round. About this many queue up for a hot counter during a round. */
   changesPerRound: 256,
   /**
-   * The bytes that the updates of one round may rewrite. Each update reads and writes the whole value, and the round must finish within its
-   * timeout, so fewer updates of a large value share a round.
+   * The maximum total bytes that the updates of one round may rewrite. Each update reads and writes the whole value, and the round must
+   * finish within its timeout, so fewer updates of a large value share a round.
    */
   changedBytesPerRound: 4 * mebibyte,
   /**
-   * The versions of a large value that may wait while a returning replica fetches missing pages. Further versions are refused: a busy value
-   * has a hundred a second, and their pages are fetched with a later version.
+   * The maximum number of versions of a large value that may wait while a lagging replica fetches the value's missing pages. A busy value
+   * gets a hundred versions per second, so further versions are refused. Their pages are fetched along with a later version.
    */
   treeVersionsWaiting: 32,
-  /** The backoff of a proposer that has lost a round, so that its rival can finish: at first up to `Min`, later up to `Max`. */
+  /**
+   * The bounds on the random backoff after a proposer loses a round, which lets the competing proposer finish. The maximum delay starts at
+   * `proposerBackoffMsMin` and doubles up to `proposerBackoffMsMax`.
+   */
   proposerBackoffMsMin: 2,
   proposerBackoffMsMax: 64,
   /** How long a key counts as contended, and so needs a lease, after a conflict with another node. */
   contentionMs: 1_000,
-  /** How long a node starts further rounds under one lease: each costs half as much as the first, and other nodes wait meanwhile. */
+  /**
+   * How long a node may keep starting rounds under one lease. Each extra round costs half as much as the first, but other nodes have to
+   * wait.
+   */
   leaseRoundsMs: 20,
-  /** A lease expires after this time unless it is extended. Rounds take less, even on a busy machine. */
+  /** A lease on a key expires after this time unless it is extended. A consensus round takes less time, even on a busy machine. */
   keyLeaseMsMax: 250,
   /**
-   * How long to wait for a reply from a node that has already been silent for the usual time. A healthy node that had nothing to send
-   * replies within this time.
+   * The shortened timeout for a node that has already been silent for a full grace period. A node that is healthy but idle replies within
+   * this time.
    */
   silentAnswerMs: 20,
-  /** How long a node waits for a lease: by then two other nodes have had theirs, or the granting replica is silent. */
+  /**
+   * How long a node waits for a lease. This is long enough for two other nodes to hold the lease first, so a longer wait means that the
+   * granting replica is unresponsive.
+   */
   leaseWaitMsMax: 600,
   /** The maximum extension of an update's timeout while the queue ahead of it makes progress. */
   keyQueueWaitMsMax: 10_000,
-  /** The grace period of an undecided transaction, before other requests for its keys abort it. Its rounds take less. */
+  /**
+   * How long other requests for a transaction's keys wait for it to be decided before they abort it. Its consensus rounds normally take
+   * less time.
+   */
   transactionGraceMs: 200,
-  /** How often those requests check whether the transaction is decided. */
+  /** How often a blocked request checks whether the transaction that blocks it has been decided. */
   transactionPollMs: 10,
   /**
-   * The number of ledgers (keys that store transaction outcomes) per node: enough that some ledger has the same replicas as the keys of a
-   * transaction.
+   * The number of ledgers (keys that store transaction outcomes) per node. With this many, a transaction can find a ledger that has the
+   * same replicas as its keys.
    */
   ledgersPerNode: 64,
   /** How long the records of finished transactions stay in an idle ledger. */
   ledgerRestMs: 1_000,
-  /** The aborted transactions that their coordinator remembers, which saves reading the ledger. */
+  /** The number of aborted transactions that a coordinator caches, to avoid reading the ledger. */
   abortsRemembered: 1_024,
-  /** The maximum records that one transaction may read or write. A key group is one record. */
+  /** The maximum number of records that one transaction may read or write. A key group counts as one record. */
   recordsPerTransaction: 1_000,
-  /** The Paxos promises that a node checks at a time, to find those whose proposer has given up. */
+  /** The number of stored Paxos promises that one sweep checks for abandoned rounds. */
   promisesPerSweep: 256,
-  /** Partitions in one request for Merkle hashes up to a proposed floor. Each hash needs a walk over all versions of its partition. */
+  /**
+   * The maximum number of partitions per request for Merkle hashes up to a proposed tombstone GC watermark. Each hash requires a scan of
+   * all versions in its partition.
+   */
   floorPartitionsPerRequest: 128,
-  /** How many of its own versions a comparing node lists, or looks up, per event-loop tick. Either takes about a millisecond. */
+  /** The number of local versions that anti-entropy lists, or looks up, per event-loop tick. Either batch takes about a millisecond. */
   treeVersionsPerTurn: 2_048,
   treeLookUpsPerTurn: 512,
-  /** Bytes a second that an automatic scrub reads: 160 GB in a week, which clients do not notice. */
+  /** The read rate of an automatic scrub: 160 GB per week, which is too slow to affect clients. */
   scrubBytesPerSecond: 256 * kibibyte,
-  /** Bytes a second that a scrub reads if an operator waits for it. */
+  /** The read rate of a scrub that an operator has requested. */
   scrubNowBytesPerSecond: 64 * mebibyte,
-  /** The first automatic scrub begins no sooner than this after a start: restarts are busy enough. */
+  /** The minimum delay between start-up and the first automatic scrub, since a node is busy after a restart. */
   scrubDelayMs: 3_600_000,
-  /** The hints in one batch to a returning replica: initially, and the minimum while it is slow. */
+  /** The number of hints per batch during hinted handoff: the initial size, and the minimum to which it shrinks if the target is slow. */
   hintReplayBatchStart: 64,
   hintReplayBatchMin: 4,
-  /** The bytes of hints in one batch: what a slow disk writes in a tenth of a second. */
+  /** The maximum bytes of hints per batch. A slow disk writes this much in a tenth of a second. */
   hintReplayFrameBytes: 1 * mebibyte,
-  /** Bytes of hints a second to one target: a tenth of what a gigabit network carries. */
+  /** The maximum rate of hinted handoff to one target: a tenth of a gigabit link. */
   hintReplayBytesPerSecond: 12 * mebibyte,
-  /** The hints stored per second for a replica that is up but misses writes. The rest is left to anti-entropy. */
+  /**
+   * The maximum number of hints stored per second for a replica that is up but misses writes. Anti-entropy repairs the remaining writes.
+   */
   hintsPerSecondWhileUp: 1_000,
-  /** Timed-out requests whose late replies still count. Their records stay in memory that much longer. */
+  /** The maximum number of timed-out requests that are retained in case a late reply arrives. Their records stay in memory meanwhile. */
   lateRepliesMax: 4_096,
-  /** If its records are longer than this, a request is not kept for a late reply. */
+  /** A timed-out request whose records exceed this size is not retained for a late reply. */
   lateReplyRecordBytesMax: 16 * kibibyte,
-  /** A faster reply never counts as slow: a garbage collection or a short burst of load can take this long. */
+  /** The minimum latency at which a peer is suspected of being slow. A garbage collection or a short burst of load can take this long. */
   suspectAfterMsMin: 20,
-  /** How often a suspect peer is asked in addition to others, to see whether it is quick again. */
+  /** How often a suspect peer is sent an extra read, to check whether it has recovered. */
   probeMs: 250,
-  /** The minimum delay before a read is hedged: a timer and a round trip need about this long. */
+  /** The minimum delay before a read is hedged. A timer and a round trip take about this long. */
   hedgeAfterMsMin: 3,
-  /** The burst of hedged reads that is allowed before their share of all reads limits them. */
+  /** The number of hedged reads allowed in a burst. Beyond this, hedges are limited to a fraction of all reads. */
   hedgeBurst: 20,
   /** The maximum read repairs in flight. Beyond this number, the next read or anti-entropy repairs the replica. */
   readRepairsInFlightMax: 1_024,
-  /** A node logs the same event at most this often; lines that are left out are counted. */
+  /** The minimum interval between two log lines for the same event. Suppressed lines are counted. */
   logRepeatMs: 1_000,
   /** The maximum interval between two log lines of a continuing event. */
   logRepeatMsMax: 60_000,
-  /** The versions that a replica lists at once: half a millisecond of work for it, and for the requester. */
+  /**
+   * The maximum number of versions that a replica lists per reply. That is half a millisecond of work each for the replica and the
+   * requester.
+   */
   treeVersionsListed: 512,
-  /** Bytes of records in one reply, which always has at least the records of one token. */
+  /** The maximum bytes of records per anti-entropy reply. A reply may exceed it to include all records of one token. */
   treeRecordsBytesPerReply: 256 * kibibyte,
-  /** Partitions whose Merkle hashes are compared in one exchange: 10 KiB of request, 20 KiB of reply. */
+  /**
+   * The maximum number of partitions whose Merkle hashes are compared in one round trip. The request is then 10 KiB, and the reply 20 KiB.
+   */
   treePartitionsPerRequest: 1_024,
   /**
-   * Partitions whose Merkle trees are walked together: enough to batch the exchanges, and few enough that a failure repeats little work.
+   * The number of partitions whose Merkle trees are walked together. It is large enough to batch round trips, and small enough that little
+   * work is repeated after a failure.
    */
   treePartitionsPerWalk: 16,
-  /** The fetched records that are checked and appended per event-loop tick: about half a millisecond. */
+  /** The number of fetched records that anti-entropy verifies and stores per event-loop tick. That takes about half a millisecond. */
   healingMergesPerTurn: 64,
-  /**
-   * Bytes a second that anti-entropy reads from peers: a million records of 100 bytes in 5 s, if nothing else
-   * slows it.
-   */
+  /** The maximum rate at which anti-entropy reads from peers: a million records of 100 bytes in 5 s. */
   healingBytesPerSecond: 32 * mebibyte,
-  /** If an event-loop tick takes this long, the node is busy with clients too. */
+  /** If an event-loop tick takes at least this long, anti-entropy treats the node as busy with client requests. */
   healingBusyTurnMs: 2,
   /**
-   * The pause between two comparisons of Merkle hashes or version lists if nothing is urgent: several times as long as one comparison takes
-   * at both ends.
+   * The pause between non-urgent comparisons of Merkle hashes or version lists. It is several times as long as one comparison takes on both
+   * nodes.
    */
   healingComparisonRestMs: 5,
-  /** The share of time that a busy node spends on anti-entropy, and the share while some of its partitions may lack acknowledged writes. */
+  /**
+   * The fraction of time that a busy node spends on anti-entropy. The urgent fraction applies while some of its partitions may lack
+   * acknowledged writes.
+   */
   healingShare: 0.2,
   healingShareUrgent: 0.4,
-  /** The corrupt versions of one partition about which the other replicas are asked at a time. */
+  /** The maximum number of corrupt versions per partition in one inquiry to the other replicas. */
   damagedPerInquiry: 64,
-  /** After anti-entropy sessions that fail or fetch nothing, the interval grows up to this multiple of the normal interval. */
+  /** When anti-entropy sessions fail or fetch nothing, the interval between them grows, up to this multiple of the normal interval. */
   healingBackoffMax: 8,
   /**
-   * While comparisons find nothing missing but writes continue, the interval grows up to this multiple of the normal interval. Each
-   * comparison looks at every key that was written since the previous one.
+   * While writes continue and comparisons find nothing missing, the interval between comparisons grows, up to this multiple of the normal
+   * interval. They are costly because each examines every key written since the previous comparison.
    */
   comparisonPausesMax: 32,
-  /** A replica that catches up by this many versions between two heartbeats repairs itself faster than writes arrive. */
+  /**
+   * A lagging replica counts as catching up if its lag shrinks by this many versions between two heartbeats. The comparison with that
+   * replica is then postponed.
+   */
   catchUpVersionsMin: 256,
-  /** A replica that is catching up is still compared after this time: it may hold the only copy of a write. */
+  /** The maximum time for which that comparison is postponed, since the lagging replica may hold the only copy of a write. */
   catchUpMsMax: 60_000,
-  /** The partitions in the first request for a page of a cluster scan. Later requests use the maximum. */
+  /**
+   * The minimum number of partitions that the first request for a page of a cluster scan covers. Later requests cover as many as possible.
+   */
   scanPartitionsMin: 16,
-  /** How often one page of a scan queries the replicas. Then it is returned, even if it has found only deleted keys. */
+  /**
+   * The maximum number of times that a scan queries the replicas for one page. The page is then returned, even if only deleted keys were
+   * found.
+   */
   scanPassesPerPage: 8,
   /**
-   * Recent arrivals that are remembered, a power of two. They take 2 MiB, and a busy node has about as many
-   * in a second.
+   * The number of recent versions for which a node remembers how they arrived (write, hint or repair). It is a power of two. The entries
+   * take 2 MiB, and cover about a second on a busy node.
    */
   arrivalsRemembered: 65_536,
-  /** The bytes of keys or records in one batched RPC; the rest go into another. This is well within the smallest frame limit. */
+  /**
+   * The maximum bytes of keys or records per batched RPC; the rest go into another RPC. This is well below the smallest frame size limit.
+   */
   keysAtOnceBytesMax: 48 * kibibyte,
-  /** How long a publisher waits for other nodes to report their numbers of deliveries. */
+  /** How long a publishing node waits for other nodes to report how many subscribers received the message. */
   messageAnswerMs: 250,
   /**
-   * How long a pub/sub message waits for an earlier message of the same node. Only large messages are overtaken, and the largest take this
-   * long on a slow network.
+   * How long an out-of-order pub/sub message waits for an earlier message from the same node. Only large messages are overtaken, and the
+   * largest take this long to arrive on a slow network.
    */
   messageGapMsMax: 5_000,
-  /** The maximum pub/sub messages of one node that wait for an earlier message. */
+  /** The maximum number of out-of-order pub/sub messages that are buffered per sending node. */
   messagesHeldMax: 4_096,
   /**
    * How often the replicas of a watched key are polled again, in case a reply was lost. With very many keys the interval is longer, so that
@@ -240,6 +283,6 @@ export const replicaLimits = {
   /** How often a watching client re-reads the key if a replica does not support watch requests. */
   watchLookMs: 1_000,
   watchesPerSecond: 50,
-  /** The timeout for a replica's reply, in addition to the time that the replica may wait for a new version. */
+  /** The timeout for a replica's reply to a watch request, in addition to the long-poll time. */
   watchAnswerMs: 5_000,
 } as const;

@@ -4,8 +4,8 @@
  * A frame that does not parse is logged and dropped. A request from an earlier placement epoch is refused, and a request from a later epoch
  * waits until this node serves that epoch. Requests are idempotent merges and reads, so a duplicate frame does no harm.
  *
- * A request without values is dropped if it was in transit for longer than its sender's timeout. This saves useless replies after a pause
- * or a network partition. A request that carries values is executed however late it is.
+ * A request that carries no values, such as a read, is dropped if it was in transit for longer than its sender's timeout. This saves
+ * useless replies after a pause or a network partition. A request that carries values is executed however late it is.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -41,13 +41,13 @@ import type { Replica } from './replica.ts';
 import { ageErrorMs, type RequestAge } from './peers/request-age.ts';
 import type { StabilityFloor } from './floor/stability-floor.ts';
 
-/** Deals with peers that serve another epoch than this node. */
+/** Handles peers that are in a different placement epoch from this node. */
 export interface OtherEpochs {
-  /** A peer serves a later epoch. */
+  /** Called when a peer turns out to be in a later epoch. */
   hearOfLater(peer: NodeId): void;
-  /** Keeps a request of a later epoch until this node serves that epoch. */
+  /** Queues a request from a later epoch until this node enters that epoch. */
   keep(from: PeerIdentity, frame: Uint8Array): void;
-  /** Serves a request about the cluster record, in any epoch. */
+  /** Serves a request about the cluster record (membership and settings), regardless of its epoch. */
   answer(request: RecordRequest): Promise<Reply>;
 }
 
@@ -55,15 +55,15 @@ interface RequestHandlerOptions {
   readonly transport: Transport;
   readonly replica: Replica;
   readonly calls: RemoteCalls;
-  /** Answers the requests of anti-entropy. */
+  /** Serves anti-entropy requests. */
   readonly healing: Pick<HealingRequests, 'onPing' | 'answer'>;
-  /** Answers the nodes that advance the tombstone GC watermarks (stability floors). */
+  /** Serves requests from the nodes that advance the tombstone GC watermarks. */
   readonly floor: Pick<StabilityFloor, 'answer'>;
   /** Grants leases on contended keys. */
   readonly leases: Pick<LeaseKeeper, 'take' | 'end'>;
-  /** Receives pub/sub messages, in every epoch. */
+  /** Receives pub/sub messages, regardless of their epoch. */
   readonly messages: Pick<MessageExchange, 'answer' | 'onReply'>;
-  /** Answers nodes that watch a key, in every epoch. */
+  /** Serves watch requests, regardless of their epoch. */
   readonly keyWatch: Pick<KeyWatch, 'answer' | 'onReply'>;
   /** Serves the pages of large collections. */
   readonly pages: Pick<PageExchange, 'answer'>;
@@ -71,15 +71,15 @@ interface RequestHandlerOptions {
   readonly observer: Observer;
   readonly epoch: number;
   readonly clock: Clock;
-  /** This node's own condition, for heartbeats. */
+  /** Returns this node's state, for heartbeat replies. */
   readonly condition?: () => NodeCondition;
-  /** Receives the nodes that a peer names in its probe, so that this node probes them too. */
+  /** Called with the gossip in a peer's probe: a list of nodes that this node should probe too. */
   readonly onRumours?: (from: NodeId, rumours: readonly NodeId[]) => void;
   readonly requestAge: RequestAge;
   readonly otherEpochs: OtherEpochs;
   /** Receives the spans of traced requests. */
   readonly tracing?: Tracing | undefined;
-  /** True for a removed peer with an intact disk, which hands over its records. */
+  /** True if the peer was removed from the cluster, and has come back with an intact disk to hand over its records. */
   readonly isReturning?: (peer: NodeId) => boolean;
 }
 
@@ -92,7 +92,7 @@ export class RequestHandler {
     this.#options = options;
   }
 
-  /** Never throws. */
+  /** Handles one frame from a peer. Never throws. */
   onFrame(from: PeerIdentity, frame: Uint8Array): void {
     const { nodeClock, observer, epoch, otherEpochs, requestAge, clock, tracing } = this.#options;
     try {
@@ -111,7 +111,7 @@ export class RequestHandler {
           return;
         }
       }
-      // Heartbeats are measured too: they show the usual transit time when there is little other traffic.
+      // Heartbeats are measured too, so that the baseline transit time is known when there is little other traffic.
       const ageMs = requestAge.of(from.id, header, clock.monotonicNow());
       if (isTooLate(request, ageMs)) {
         observer.count('requests.expired');
@@ -142,14 +142,14 @@ export class RequestHandler {
     this.#isOver = true;
   }
 
-  /** Refuses new requests, so that coordinators turn to other replicas at once. */
+  /** Refuses new requests, so that coordinators switch to other replicas immediately. */
   stop(): void {
     this.#stopping = true;
   }
 
   /**
-   * This method and the functions that it calls are not async: an immediate answer then needs no promise, and
-   * a later answer needs only one.
+   * Executes a request and sends the reply. Neither this method nor its callees are async, so an immediate reply allocates no `Promise`,
+   * and a deferred reply allocates only one.
    */
   #answer(
     from: PeerIdentity,
@@ -194,7 +194,7 @@ export class RequestHandler {
     if (request.kind === 'watch') return this.#options.keyWatch.answer(request);
     if (this.#stopping) return refused('STOPPING', 'this node is stopping');
     if (header.epoch < epoch || this.#isOver) {
-      return refused('PLACEMENT_MISMATCH', `placement epoch ${header.epoch} is over for this node`);
+      return refused('PLACEMENT_MISMATCH', `this node no longer serves placement epoch ${header.epoch}`);
     }
     switch (request.kind) {
       case 'put':
@@ -206,7 +206,7 @@ export class RequestHandler {
           .take(request.key, from.id)
           .then((given) =>
             given === 'none'
-              ? refused('OVERLOADED', 'another node holds the lease on this key: ask again')
+              ? refused('OVERLOADED', 'another node holds the lease on this key; try again')
               : { kind: 'turn', isWanted: given === 'after others' },
           );
       case 'end-turn':
@@ -237,13 +237,16 @@ export class RequestHandler {
         return this.#options.floor.answer(request);
       case 'forward':
       case 'forward-end':
-        return refused('BAD_REQUEST', 'only another region sends requests of its clients');
+        return refused('BAD_REQUEST', 'forwarded client requests are accepted only from other regions');
       default:
         return healing.answer(from.id, request);
     }
   }
 
-  /** Adds the transit time to the allowed age, so that a late write does not look like a lagging clock. */
+  /**
+   * Stores the records of a put. The transit time is added to their maximum age, so that a delayed write is not mistaken for a lagging
+   * clock.
+   */
   #put(
     from: PeerIdentity,
     { run, path, hintFor, ageMsMax }: PutRequest,
@@ -263,7 +266,7 @@ export class RequestHandler {
   }
 }
 
-/** Turns an answer into a reply, at once if the answer is there. */
+/** Converts a result into a reply, synchronously unless the result is a `Promise`. */
 function replying<Answer>(
   answer: MaybePromise<Answer>,
   replyOf: (answer: Answer) => MaybePromise<Reply>,

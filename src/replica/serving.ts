@@ -2,12 +2,12 @@
  * Decides when this node may serve clients.
  *
  * - **After a start**, clients wait until the node has reached its peers, instead of getting the outcome `unknown`. The admission gate
- *   opens once a majority of all members has replied with its time, enough members are up for the configured quorums, and the node is in
- *   the same placement epoch as those peers. It opens after `firstContactMsMax` at the latest, and a client that can't wait that long is
- *   refused and tries another node. A node that has reached no peer by then serves the requests that it can fulfil alone. It refuses
- *   requests whose quorum exceeds the number of live nodes: such a write would be stored only here, with a timestamp from a clock that no
- *   peer has confirmed. A member that owns no partition serves only once an owner has replied, since its timestamps might be below those
- *   that the owners store.
+ *   opens once the node has heard the clocks of a majority of all members, enough members are up for the configured quorums, and the node
+ *   is in the same placement epoch as those peers. The gate opens after `firstContactMsMax` at the latest. A client that can't wait that
+ *   long is refused, and tries another node. If the gate opens before any peer is reached, the node serves the requests that it can fulfil
+ *   alone. It refuses requests whose quorum exceeds the number of live nodes, because such a write would be stored only here, with a
+ *   timestamp from a clock that no peer has confirmed. A member that owns no partition serves only after hearing from an owner, since it
+ *   might otherwise issue timestamps older than the stored versions.
  * - **During a switch to a new placement**, clients wait too. Requests from peers in the next epoch are queued until this node enters that
  *   epoch.
  */
@@ -19,12 +19,15 @@ import { replicaLimits } from './replica-limits.ts';
 import type { AdmissionGate } from './requests/admission-gate.ts';
 
 interface ServingOptions {
-  /** The present configuration: members may change. */
+  /** Returns the current configuration, whose members may change over time. */
   readonly config: () => Pick<NodeConfig, 'members' | 'quorum'>;
   readonly clock: Clock;
   /** The number of members that are up, this node included. */
   readonly membersUp: () => number;
-  /** False until this node has the cluster's latest timestamp: from its own disk if it is an owner, or else from an owner. */
+  /**
+   * True once this node knows the cluster's latest timestamp. A partition owner reads it from its own disk; any other node learns it from
+   * an owner.
+   */
   readonly hasHeardOwner: () => boolean;
   /** True if a newer cluster configuration is expected: a peer already uses it, or the cluster is still bootstrapping. */
   readonly awaitsRecord: () => boolean;
@@ -44,7 +47,7 @@ export class Serving {
     this.#options = options;
   }
 
-  /** Lets clients in through this gate, at once if there is no peer to wait for. */
+  /** Takes control of the admission gate, and keeps it closed until enough peers have been reached. */
   start(gate: Pick<AdmissionGate, 'open' | 'close'>): void {
     this.#gate = gate;
     this.#look();
@@ -54,25 +57,25 @@ export class Serving {
     this.#cancelTimer = this.#options.clock.startTimer(replicaLimits.firstContactMsMax, () => this.#open());
   }
 
-  /** A peer has answered a heartbeat. */
+  /** Called when a peer replies to a heartbeat. */
   heard(peer: NodeId): void {
     if (this.#hasMetPeers) return;
     this.#heard.add(peer);
     this.#look();
   }
 
-  /** True if a quorum needs peers that this node has not reached since its start. */
+  /** True if a quorum of this size needs peers that this node has not reached since it started. */
   isOutOfReach(quorum: number): boolean {
     if (this.#hasMetPeers || this.#waitsForPeers) return false;
     return this.#options.membersUp() < quorum || !this.#options.hasHeardOwner();
   }
 
-  /** Makes clients wait while owners change. */
+  /** Holds client requests during a placement change. */
   pause(): void {
     this.#gate?.close();
   }
 
-  /** Serves waiting clients, and peers' early requests, in the next epoch. */
+  /** Called when this node has entered the next epoch. Admits the waiting clients, and passes the queued peer requests to `onFrame`. */
   resume(onFrame: (from: PeerIdentity, frame: Uint8Array) => void): void {
     if (!this.#hasMetPeers) this.#look();
     this.#gate?.open();
@@ -80,8 +83,8 @@ export class Serving {
   }
 
   /**
-   * Queues a peer's request until this node enters the request's epoch. If the queue is full, the oldest request is dropped: its sender has
-   * given up.
+   * Queues a peer's request until this node enters the request's epoch. If the queue is full, the oldest request is dropped, since its
+   * sender has probably timed out.
    */
   keepEarly(from: PeerIdentity, frame: Uint8Array): void {
     this.#early.push({ from, frame });

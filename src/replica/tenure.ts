@@ -3,9 +3,9 @@
  * (`Vouching`), repair, tombstone GC and RPCs to peers. They belong to one version of the cluster record, the agreed membership and
  * settings. When the members choose another version, these components are re-created, as after a restart, while clients stay connected.
  *
- * This order keeps every acknowledged write during the switch:
- * 1. `stopServing`: replies stop counting, from peers and from this node itself. Requests in flight restart in the next tenure.
- * 2. `drain`: waits until all accepted records are in the store. Comparisons of the next tenure then see them, and no later write of this
+ * The switch runs in this order, so that no acknowledged write is lost:
+ * 1. `stopServing`: further replies are ignored, both from peers and from the local replica. Requests in flight restart in the next tenure.
+ * 2. `drain`: waits until all accepted records are in the store. Anti-entropy in the next tenure then sees them, and no later write of this
  *    epoch is accepted.
  * 3. The new version is saved, and the next tenure starts.
  *
@@ -81,16 +81,16 @@ export interface LastingParts extends Omit<
   readonly tracing: Tracing | undefined;
 }
 
-/** The members and owners under one version of the cluster record. */
+/** The membership and placement defined by one version of the cluster record. */
 export interface Terms {
-  /** The node's configuration, with the members and settings of the record. */
+  /** The node's configuration, with the members and settings taken from the cluster record. */
   readonly config: NodeConfig;
   readonly placement: PlacementTable;
-  /** Former members that may come back with writes that only they have. */
+  /** Removed members, which may come back with writes that no other node has. */
   readonly removed: readonly NodeId[];
-  /** True if this node was removed: it hands over its records, and exits. */
+  /** True if this node was removed from the cluster. It then hands over its records and exits. */
   readonly isRemoved: boolean;
-  /** True if this node owns nothing any more, and leaves the cluster as soon as it has reported that it holds nothing. */
+  /** True if this node no longer owns any partition. It leaves the cluster as soon as it reports that it has no data left. */
   readonly isOnItsWayOut: boolean;
   /** True if there are other regions. */
   readonly hasRegions: boolean;
@@ -113,7 +113,7 @@ export function termsOf(config: NodeConfig, record: ClusterRecord): Terms {
   };
 }
 
-/** The other members, and removed members that may come back. */
+/** Returns the ids of the other members, plus the `removed` members, which may come back. */
 export function peersOf({ id, members }: NodeConfig, removed: readonly NodeId[] = []): NodeId[] {
   return [...members.map((member) => member.id).filter((member) => member !== id), ...removed];
 }
@@ -129,7 +129,7 @@ export class Tenure {
   readonly trees: TreeResponder;
   readonly floor: StabilityFloor;
   readonly tracer: KeyTracer;
-  /** True if a node can make records durable. */
+  /** False if the peer has reported that it can't store records durably. */
   readonly takesRecords: (node: NodeId) => boolean;
   readonly healing: HealingRequests;
   readonly handler: RequestHandler;
@@ -138,7 +138,7 @@ export class Tenure {
   readonly #promiseSweep: PromiseSweep;
   readonly #pageSweep: PageSweep;
   readonly #pages: PageExchange;
-  /** Undefined if there are no other regions. */
+  /** Anti-entropy with other regions; undefined if there are none. */
   readonly regionHealing: RegionHealing | undefined;
   readonly regionSending: RegionSending | undefined;
   readonly #regionArrivals: RegionArrivals;
@@ -241,7 +241,7 @@ export class Tenure {
     this.#pageSweep = new PageSweep({ nodeContext, store, trees: wholeTrees, vouchesFor });
   }
 
-  /** Resolves once this node can answer for its partitions. */
+  /** Starts the background loops, and resolves once this node can serve its partitions. */
   async start(): Promise<void> {
     this.vouching.start();
     this.floor.task.start();
@@ -258,7 +258,7 @@ export class Tenure {
     return reply.kind === 'floor-report' ? reply.foreign : undefined;
   }
 
-  /** Answers a node of another region. Never rejects. */
+  /** Serves a request from a node in another region. Never rejects. */
   async answerRegion(request: RegionRequest, from: NodeId): Promise<Reply> {
     try {
       if (request.kind === 'put') return await this.#regionArrivals.answer(request, from);
@@ -279,7 +279,7 @@ export class Tenure {
     this.#calls.onDisconnected(peer);
   }
 
-  /** Stops serving peers, and cancels all RPCs to them: later replies don't count. */
+  /** Stops serving peers, and cancels all RPCs to them. Later replies are ignored. */
   stopServing(): void {
     this.handler.stopServing();
     this.#calls.stop();
@@ -298,7 +298,7 @@ export class Tenure {
   }
 }
 
-/** Takes records from other regions, and reports them to `keyNews`, so that clients' caches drop the old values. */
+/** Creates the receiver for records from other regions. It reports each record to `keyNews`, which invalidates client-side caches. */
 function arrivalsTold(
   nodeContext: NodeContext,
   { messages, groupKeys }: Pick<LastingParts, 'messages' | 'groupKeys'>,

@@ -1,29 +1,31 @@
 /**
- * Tracks the partitions for which this node "vouches": those in which its "not found" counts toward a read quorum.
+ * Tracks the partitions for which this node "vouches": it is authoritative for them, so its "not found" counts toward a read quorum.
  *
  * A node vouches for a partition as long as it holds every write that it may have acknowledged there. Otherwise the partition is "in
  * doubt". There are two causes, and both persist across restarts:
- * - Its disk was empty, lost, corrupt or rolled back. The store remembers that (`StoreStatus.doubt`).
- * - A rebalance has just given it the partition (`gained`). `cluster.json` lists the partitions that it vouches for.
+ * - Its disk was empty, lost, corrupt or rolled back. The store records this cause (`StoreStatus.doubt`).
+ * - A rebalance has just assigned the partition to it (`gained`), so it is not yet in the vouched list in `cluster.json`.
  *
  * The node vouches again once anti-entropy has compared it with enough other replicas. An acknowledged write is on W replicas. This node
  * may have been one of them, so the write is on at least W - 1 others. It is therefore on at least one of any N - W + 1 other replicas that
- * vouch for the partition. Comparing with all other replicas is enough too. If W replicas, and at least two, started on empty disks, the
- * cluster counts as new: any acknowledged write would already have lost W copies. The decision waits while a connected replica has not been
- * compared.
+ * vouch for the partition. Comparing with all other replicas is enough too. If at least max(W, 2) replicas started on empty disks, the
+ * cluster is treated as new, since any acknowledged write could already have lost all W copies. In every case, the node first waits until
+ * it has been compared with all connected replicas.
  *
- * If a partition moves to this node while requests are served, this node has acknowledged no write there, so a write may be on any W other
- * replicas. Versions that reads have returned, which are on R replicas, must move too, and so must chosen consensus versions.
+ * **An online rebalance** moves a partition to this node while requests are served. This node has acknowledged no write there, so a write
+ * may be on any W other replicas. The node must also fetch every version that a read has returned (held by R replicas) or that consensus
+ * has chosen.
  *
- * **An edited nodes file** reassigns partitions at once, while all nodes are stopped. Acknowledged writes may then be on former owners,
- * which hand them over (repair/ownership-hygiene.ts). So if too few replicas vouch, all members but W - 1 must have been compared, or have
- * reported that they hold no record of the partition.
+ * **An edited nodes file** reassigns partitions in one go, while all nodes are stopped. Acknowledged writes may then be on former owners,
+ * which hand them over (repair/ownership-hygiene.ts). So if too few replicas vouch, this node checks the other members too: it is compared
+ * with them, or they report that they hold no record of the partition. At most W - 1 members may remain unchecked.
  *
- * **Other regions** (core/ring/regions.ts) have the data that this region has lost. So if too few replicas here vouch for a partition, N -
- * W + 1 replicas of each other region are compared too, and empty disks prove nothing. A new region is filled in the same way.
+ * **Other regions** (core/ring/regions.ts) may have data that this region has lost, so empty disks do not prove that the cluster is new. If
+ * too few local replicas vouch for a partition, this node is also compared with N - W + 1 replicas in each other region. A new region is
+ * filled in the same way.
  *
  * A write that this node acknowledged before its restart may still be in flight to the other replicas, and that acknowledgement still
- * counts. A comparison therefore counts only if it starts at least two request timeouts after this incarnation did.
+ * counts toward the write's quorum. A comparison is therefore valid only if it starts at least two request timeouts after the restart.
  */
 
 import type { NodeConfig, NodeId, Timing } from '../core/config.ts';
@@ -45,23 +47,26 @@ export interface VouchingOptions {
   readonly observer: Observer;
   /** When this incarnation of the node began, in monotonic time. */
   readonly lifeBeganAtMs: number;
-  /** True if the node was removed, and hands over its records. */
+  /** True if this node was removed from the cluster, and is only handing over its records. */
   readonly isRemoved: boolean;
-  /** The `Vouching` of the previous placement. The node continues to vouch for the partitions that it vouched for there. */
+  /** The `Vouching` of the previous placement. The node continues to vouch for the partitions that it already vouched for. */
   readonly former?: Pick<Vouching, 'vouchesFor'> | undefined;
   /** The replicas of a partition in each other region; undefined if there is no other region. */
   readonly beyond?: OwnersBeyond | undefined;
-  /** Asks a member for the partitions that it holds records of but does not own; undefined without a reply. Never rejects. */
+  /** Asks a member which partitions it holds records for without owning them. Resolves to undefined if there is no reply. Never rejects. */
   readonly foreignAt: (member: NodeId) => Promise<readonly number[] | undefined>;
 }
 
-/** Returns undefined while some region is unreachable, since its replicas can't be compared then. */
+/**
+ * Returns a partition's replicas in each other region. Returns undefined while any region is unreachable, since its replicas can't be
+ * compared then.
+ */
 type OwnersBeyond = (partition: number) => readonly (readonly NodeId[])[] | undefined;
 
 interface DoubtedPartition extends Pick<OwnedPartition, 'others' | 'isNew'> {
-  /** The number of other replicas that must be compared and must vouch for the partition. Together they hold all acknowledged writes. */
+  /** The number of vouching replicas that this node must be compared with. Together they hold all acknowledged writes. */
   readonly needed: number;
-  /** True if former owners that the placement does not name may still hold records of the partition. */
+  /** True if the nodes file may have reassigned the partition, so that unknown former owners may still hold some of its records. */
   readonly isFromFile: boolean;
   readonly compared: Map<NodeId, Vouched>;
 }
@@ -72,18 +77,18 @@ export class Vouching {
   /** Why the whole store is in doubt; undefined if it is not. */
   readonly #doubt: DoubtCause | undefined;
   readonly #countsFromMs: number;
-  /** 1 for each partition that this node vouches for. A plain array, because every read looks here. */
+  /** One flag per partition: 1 if this node vouches for it. It is a flat array because every read checks it. */
   readonly #vouched: Uint8Array;
-  /** The owned partitions that this node has yet to vouch for. */
+  /** The partitions that this node owns but does not vouch for yet. */
   readonly #doubted = new Map<number, DoubtedPartition>();
-  /** The number of gained partitions that the vouched list on disk still lacks. */
+  /** The number of newly assigned partitions that are not yet in the vouched list on disk. */
   #gained = 0;
-  /** For each member, the partitions that it held records of but did not own, when it was last asked. */
+  /** For each member, its latest report of the partitions that it holds records for without owning them. */
   readonly #foreign = new Map<NodeId, readonly number[]>();
   readonly #asking = new Set<NodeId>();
 
   constructor(options: VouchingOptions) {
-    // Drops `former`: a chain of former instances would keep the vouching of all earlier owners in memory.
+    // Drop the reference to `former`, or the chain of references would keep every earlier instance in memory.
     this.#options = { ...options, former: undefined };
     const { config, placement, store, clusterFile, lifeBeganAtMs, former, beyond } = options;
     const { quorum } = config;
@@ -91,11 +96,11 @@ export class Vouching {
     this.#owned = owned.map(({ partition }) => partition);
     this.#vouched = new Uint8Array(placement.partitions);
     const { doubt } = store.status();
-    // Without anti-entropy, a first start vouches at once, but a node that has lost data stays in doubt.
+    // If anti-entropy is disabled, a node vouches immediately on its first start, but a node that has lost data stays in doubt.
     const isStart = doubt === 'fresh' && config.antiEntropy === false;
     this.#doubt = doubt === false || isStart ? undefined : doubt;
-    // Only a restarted node may have acknowledged writes that are still in flight. A request may take two timeouts: a prepare and then an
-    // accept.
+    // Only a restarted node may have acknowledged writes that are still in flight. A request may last for two timeouts: one for its prepare
+    // and one for its accept.
     const formerRequestMs = this.#doubt === 'fresh' ? 0 : 2 * config.timing.requestTimeoutMs;
     this.#countsFromMs = lifeBeganAtMs + formerRequestMs;
     const saved = clusterFile.state?.vouched;
@@ -103,7 +108,7 @@ export class Vouching {
       const isGained = saved?.has(partition) !== true;
       if (isGained) this.#gained++;
       const isKept = this.#doubt === undefined || former?.vouchesFor(partition) === true;
-      // A partition that moves here while clients write must be fetched, even with anti-entropy switched off.
+      // A partition gained in an online rebalance must be fetched, even if anti-entropy is disabled.
       const mustFetch = isNew || beyond !== undefined || config.antiEntropy !== false;
       if (isKept && !(isGained && mustFetch)) {
         this.#vouched[partition] = 1;
@@ -115,7 +120,7 @@ export class Vouching {
     }
   }
 
-  /** True if this node's "not found" counts in the partition; false for partitions that it does not own. */
+  /** True if this node's "not found" is authoritative for the partition. False for partitions that it does not own. */
   vouchesFor(partition: number): boolean {
     return this.#vouched[partition] === 1;
   }
@@ -127,28 +132,28 @@ export class Vouching {
   }
 
   /**
-   * True if this node vouches for all its partitions, except partitions that are just moving to it. Always
-   * false for a removed node whose disk lost data, since no comparison shows it which records are missing.
+   * True if this node vouches for all its partitions, ignoring partitions that are still moving to it. Always false for a removed node that
+   * has lost data, since it is no longer compared with other replicas and can't tell which records are missing.
    */
   get vouchesForAll(): boolean {
     if (this.#options.isRemoved && this.#doubt !== undefined && this.#doubt !== 'fresh') return false;
     return [...this.#doubted.values()].every(({ isNew }) => isNew);
   }
 
-  /** Why the node does not vouch for some partitions, and for how many; undefined when it does for all. */
+  /** The number of partitions in doubt, and the cause; undefined if this node vouches for all its partitions. */
   get doubted(): { readonly cause: DoubtCause | 'gained'; readonly partitions: number } | undefined {
     if (this.#doubted.size === 0) return undefined;
     return { cause: this.#doubt ?? 'gained', partitions: this.#doubted.size };
   }
 
-  /** How many partitions this node has still to fetch. */
+  /** The number of partitions that this node still has to fetch. */
   get toFetch(): number {
     return this.#doubted.size || this.#gained;
   }
 
   /**
-   * True if this node had all data of the partition whenever it made a Paxos promise there, and has lost nothing since. This is the case if
-   * it began on an empty disk, and is in doubt only because it was restarted before it vouched for all of its partitions.
+   * True if this node had all data of the partition whenever it made a Paxos promise there, and has lost nothing since. This holds if the
+   * node started on an empty disk, and is in doubt only because it restarted before it could vouch for all of its partitions.
    */
   wasCompleteAtPromises(partition: number): boolean {
     return this.#doubt === 'fresh' && this.#doubted.get(partition)?.isNew === false;
@@ -160,7 +165,7 @@ export class Vouching {
     return doubted !== undefined && doubted.compared.get(peer) !== 'yes';
   }
 
-  /** Notes a finished comparison: this node now holds every record of the partition that the peer held at the start of the comparison. */
+  /** Records a finished comparison. This node now has every record of the partition that the peer had when the comparison started. */
   compared(
     partition: number,
     comparison: { readonly peer: NodeId; readonly theirs: Vouched; readonly beganAtMs: number },
@@ -182,8 +187,8 @@ export class Vouching {
   }
 
   /**
-   * Vouches for the partitions that were compared with enough replicas. Once it vouches for all, it saves that on disk. `isUp` shows which
-   * other replicas could still be compared. Rejects if the save fails; the next call retries.
+   * Starts vouching for the partitions that have been compared with enough replicas. Once the node vouches for all its partitions, that
+   * state is saved to disk. `isUp` reports which other replicas could still be compared. Rejects if the save fails; the next call retries.
    */
   async settle(isUp: (node: NodeId) => boolean): Promise<void> {
     const { store, clusterFile, observer } = this.#options;
@@ -206,7 +211,7 @@ export class Vouching {
     observer.log(
       'info',
       'evidence.restored',
-      'in sync with the other replicas; a "not found" from this node now counts toward read quorums',
+      'this node is in sync with the other replicas; its "not found" replies now count toward read quorums',
     );
   }
 
@@ -226,14 +231,17 @@ export class Vouching {
     }
     const answers = [...compared.values()];
     const fresh = answers.filter((answer) => answer === 'fresh').length + (this.#doubt === 'fresh' ? 1 : 0);
-    // A single fresh disk may belong to a new member, while other nodes hold data of its partitions.
+    // One empty disk does not prove that the cluster is new: it may belong to a new member whose data is still on other nodes.
     const isNewCluster = fresh >= Math.max(this.#options.config.quorum.w, 2);
     if (vouching >= needed) return true;
     if (!isNewCluster && compared.size < others.length) return false;
     return !isFromFile || this.#isHandedOver(partition, doubted, isUp);
   }
 
-  /** True once former owners have handed over the writes that they acknowledged. Asks the members that have not confirmed that yet. */
+  /**
+   * True once former owners have handed over the writes that they acknowledged. Also queries the members that have not yet confirmed their
+   * handover.
+   */
   #isHandedOver(
     partition: number,
     { others, compared }: DoubtedPartition,
@@ -247,11 +255,11 @@ export class Vouching {
     const asked = silent.filter(({ id }) => isUp(id));
     for (const { id } of asked) void this.#ask(id);
     if (asked.length > 0) return false;
-    // If all silent members are current owners, read quorums will find their writes.
+    // If all unconfirmed members are current owners, read quorums will find their writes.
     return silent.length < config.quorum.w || silent.every(({ id }) => others.includes(id));
   }
 
-  /** Asks a member for the partitions that it holds records of but does not own. The next `settle` uses the reply. */
+  /** Asks a member which partitions it holds records for without owning them. The next `settle` uses the reply. */
   async #ask(member: NodeId): Promise<void> {
     if (this.#asking.has(member)) return;
     this.#asking.add(member);
@@ -262,8 +270,8 @@ export class Vouching {
 }
 
 /**
- * The partitions that a starting node vouches for already. With a new data directory, it vouches for all
- * partitions that it owns.
+ * Returns the partitions that a node vouches for at start-up. With a new data directory, these are all its partitions, except any that are
+ * still moving to it.
  */
 export function vouchedAtStart(
   vouched: ReadonlySet<number> | undefined,
@@ -276,7 +284,10 @@ export function vouchedAtStart(
   return new Set(owned.map(({ partition }) => partition));
 }
 
-/** The vouched partitions that a node keeps under a new placement. A partition that moves to it must be fetched first. */
+/**
+ * Returns the partitions that a node still vouches for under a new placement. Partitions that are moving to it are excluded, since they
+ * must be fetched first.
+ */
 export function keptVouched(
   vouched: ReadonlySet<number>,
   placement: PlacementTable,

@@ -82,7 +82,7 @@ test('a node on an older copy of its disk says so, takes a new incarnation, and 
   const log = await serveUntilNoticed(3);
   assert.match(
     log,
-    /lost or set back to an older copy: this is incarnation 2 \(id \w{8}\), but n\d has met incarnation 2 /,
+    /lost or rolled back to an older copy: this is incarnation 2 \(id \w{8}\), but n\d has already seen incarnation 2 /,
   );
   assert.match(log, /is serving again, as incarnation 3/);
 });
@@ -126,6 +126,6 @@ test("a copy made during the node's last run is detected by its shorter log", as
   const log = await serveUntilNoticed(incarnation + 2);
   assert.match(
     log,
-    /set back to an older copy: this is incarnation \d+ \(id \w{8}\), but n\d has met incarnation \d+ \(id \w{8}\), whose log has entries that this disk lacks/,
+    /rolled back to an older copy: this is incarnation \d+ \(id \w{8}\), but n\d has already seen incarnation \d+ \(id \w{8}\), whose log has entries that this disk lacks/,
   );
 });

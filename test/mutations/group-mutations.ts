@@ -21,7 +21,7 @@ export const groupMutations: readonly Mutation[] = [
     guarantee:
       'a write in flight while its group was enabled is applied in the group, or has already taken effect',
     file: 'src/replica/consensus/atomic-updates.ts',
-    find: "if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key is in a group now');",
+    find: "if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key now belongs to a key group');",
     replace: '',
     tests: [begin],
   },

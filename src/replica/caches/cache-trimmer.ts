@@ -1,13 +1,14 @@
 /**
- * Evicts keys to keep caches within their size. The members share an eviction cutoff (a "cut" in the code), and all of them drop the keys
- * that were last used before it (docs/decisions/0044-a-cache-forgets-by-one-time.md).
+ * Evicts keys to keep caches within their size limits. A cache is the set of keys under a configured prefix. The members share an eviction
+ * cutoff (a "cut" in the code), and all of them drop the keys that were last used before it
+ * (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
  * Every second, each node sends a report to the first live member, with its cutoffs and a histogram of each cache's bytes by age. A
  * partition is counted only by its first live replica. The first live member adds up the reports, raises the cutoffs of caches that are too
  * large, and sends the cutoffs and totals to all nodes. A node that can't reach that member reports to the next live member, which relays
- * them. The highest cutoff from any node applies, so it is safe if several nodes raise cutoffs at once.
+ * the cutoffs and totals. The highest cutoff from any node applies, so several nodes can safely raise cutoffs concurrently.
  *
- * Ages and cutoffs are measured on the hybrid logical clock. It is ahead of the wall clock after all clocks were set back.
+ * Ages and cutoffs are measured on the hybrid logical clock. That clock runs ahead of the wall clock if all wall clocks have been set back.
  */
 
 import { ageToKeep, bytesOfPieces, joinedPieces, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -41,10 +42,10 @@ export interface CacheTrimmerOptions {
   readonly observer: Observer;
 }
 
-/** The statistics of all caches in the cluster, in the order of the settings. Null means unknown. */
+/** Cluster-wide statistics of the caches. The arrays have one entry per cache, in the order of the settings; null means unknown. */
 interface Totals {
   readonly usedBytes: readonly (number | null)[];
-  /** The age at which the older half of each cache begins; null if it is less than half full. */
+  /** For each cache, the age such that all younger values fill half of its size limit; null if the cache is less than half full. */
   readonly halfAgeMs: readonly (number | null)[];
   readonly goneKeys: number;
   readonly goneBytes: number;
@@ -52,7 +53,7 @@ interface Totals {
 
 interface Report {
   readonly node: string;
-  /** The member that this node considers the first live member. */
+  /** The member that the sender considers to be the first live member. */
   readonly reportsTo?: string | undefined;
   readonly totals?: Totals | undefined;
   readonly settings: CacheSettings;
@@ -61,7 +62,7 @@ interface Report {
     /** Version of the cluster record (the membership) that determined which partitions the node counted. */
     readonly version: number;
     readonly agoMs: number;
-    /** Null for a cache whose existing keys the node has not finished identifying. */
+    /** Each cache's histogram of bytes by age; null while the node is still identifying the existing keys of that cache. */
     readonly ages: readonly (readonly AgePiece[] | null)[];
   };
 }
@@ -75,15 +76,19 @@ interface Heard extends Report {
 const channel = new TextEncoder().encode('caches');
 const idleMs = 1_000;
 const intervalMs = { min: 1_000, max: 5_000 };
-/** An upper bound on the bytes that clients write per millisecond. It gives the earliest time at which a cache can be full. */
+/**
+ * An upper bound on the bytes that clients write per millisecond. It is used to estimate the earliest time at which a cache can fill up.
+ */
 const grownBytesPerMs = 200_000;
-/** Measuring may take this share of a node's time. */
+/** The maximum fraction of a node's time that is spent measuring caches. */
 const measuringShare = 0.05;
-/** The maximum share of a cache that is kept free for its growth until the next check. */
+/** The maximum fraction of a cache that is kept free as headroom for growth until the next check. */
 const growthShareMax = 0.1;
-/** If timestamps are further ahead of the wall clock than this, the clocks were set back, and timestamps advance at `aheadRate`. */
+/**
+ * If timestamps are more than this far ahead of the wall clock, the clocks must have been set back. Timestamps then advance at `aheadRate`.
+ */
 const aheadMsMin = 60_000;
-/** Older reports are ignored. */
+/** Reports older than this are ignored. */
 const reportMsMax = 15_000;
 
 export class CacheTrimmer implements CachesApi {
@@ -95,10 +100,13 @@ export class CacheTrimmer implements CachesApi {
       this.#hear(JSON.parse(new TextDecoder().decode(content)) as Report);
     },
   };
-  /** The bytes of each cache after its last trim. */
+  /** The size in bytes of each cache after its last check, by prefix. */
   readonly #left = new Map<string, number>();
   #trimmedAtMs = Number.NEGATIVE_INFINITY;
-  /** For each cache prefix, by its name in the index: the timestamp below which values are in the older half of the cache. */
+  /**
+   * For each cache, the timestamp that separates its older half from its newer half. The map keys are the index's names for the cache
+   * prefixes.
+   */
   #oldMs: ReadonlyMap<string, number> = new Map();
 
   constructor(options: CacheTrimmerOptions) {
@@ -108,7 +116,7 @@ export class CacheTrimmer implements CachesApi {
     this.#task = new BackgroundTask({ name: 'caches', clock, observer, iterate, pauseAfterErrorMs: idleMs });
   }
 
-  /** `founding` is the list of caches in the nodes file, which applies until an operator changes the setting. */
+  /** Starts eviction. `founding` lists the caches in the nodes file, which apply until an operator changes the cache settings. */
   async start(founding: readonly CacheLimit[] = []): Promise<void> {
     const { node, caches } = this.#options;
     await caches.follow({ caches: founding, setAtMs: 0 });
@@ -130,7 +138,7 @@ export class CacheTrimmer implements CachesApi {
     return this.#options.caches.cutFor(key);
   }
 
-  /** Sets the caches of the whole cluster. Throws `BAD_REQUEST` if they are invalid. */
+  /** Replaces the cluster-wide cache settings. Throws `BAD_REQUEST` if they are invalid. */
   async set(limits: readonly CacheLimit[]): Promise<void> {
     const { node, caches } = this.#options;
     const problem = problemWithCaches(limits, node.members.settings);
@@ -142,8 +150,8 @@ export class CacheTrimmer implements CachesApi {
     }
     if (!node.supportsTransactions) {
       const message =
-        'caches can be set once all members run this version and the upgrade has finished: "mini-dynamo members" says what ' +
-        'it waits for';
+        'caches can be set once all members run this version and the upgrade has finished. Run "mini-dynamo members" to see ' +
+        'what is blocking the upgrade';
       throw new StoreError('BAD_REQUEST', message, { retryable: true });
     }
     const setAtMs = Math.max(Math.ceil(node.timestampNow()), caches.settings.setAtMs + 1);
@@ -169,7 +177,7 @@ export class CacheTrimmer implements CachesApi {
     };
   }
 
-  /** Values written before this time are in the older half of their cache; 0 if the cache is less than half full. */
+  /** Returns the time before which values belong to the older half of the key's cache; 0 if that cache is less than half full. */
   oldBefore(key: KeyBytes): number {
     return this.#oldMs.size === 0 ? 0 : (this.#oldMs.get(this.#options.caches.cuts.nameOf(key)) ?? 0);
   }
@@ -179,7 +187,10 @@ export class CacheTrimmer implements CachesApi {
     return this.#oldMs.size > 0;
   }
 
-  /** The cluster's totals: added up here if this node collects the reports, otherwise from the member that it reports to. */
+  /**
+   * Returns the cluster-wide totals. If this node collects the reports, it computes them; otherwise they come from the member that it
+   * reports to.
+   */
   #totals(record: ClusterRecord): Totals | undefined {
     const [first = ''] = this.#up(record);
     const isCollecting = first === this.#options.node.id || record.level < levelFor.cacheTotals;
@@ -254,7 +265,7 @@ export class CacheTrimmer implements CachesApi {
     return members.map(({ id }) => id).filter((id) => id === node.id || up.has(id));
   }
 
-  /** The partitions that this node counts. */
+  /** The partitions that this node measures: those for which it is the first live replica. */
   #counted(record: ClusterRecord): ReadonlySet<number> {
     const up = new Set(this.#up(record));
     const isOwn = (owners: readonly string[]): boolean =>
@@ -262,7 +273,10 @@ export class CacheTrimmer implements CachesApi {
     return new Set(record.owners.flatMap((owners, partition) => (isOwn(owners) ? [partition] : [])));
   }
 
-  /** Cutoffs that exempt key groups from eviction. All keys of a group prefix are stored as one value, which belongs to no cache. */
+  /**
+   * Returns cutoffs that exempt key groups from eviction. A key group stores all keys under its prefix as one value, which belongs to no
+   * cache.
+   */
   #cutsOfGroups(): readonly CacheCut[] {
     const { node, caches } = this.#options;
     const { settings } = caches;
@@ -275,17 +289,20 @@ export class CacheTrimmer implements CachesApi {
       });
   }
 
-  /** The first live member sends its report to all nodes. Any other node sends it to that member and to the nodes that report to it. */
+  /**
+   * Sends this node's report. The first live member broadcasts its report. Any other node sends its report to the first live member, and to
+   * the nodes from which it receives reports.
+   */
   async #report(record: ClusterRecord, measured: NonNullable<Report['measured']>): Promise<void> {
     const { node, caches, clock } = this.#options;
     const [reportsTo = node.id] = this.#up(record);
-    // The totals include this measurement.
+    // Record this node's own measurement first, so that the totals include it.
     this.#hear({ node: node.id, settings: caches.settings, cuts: [], measured });
     const sinceMs = clock.monotonicNow() - reportMsMax;
     const reporters = [...this.#reports.values()].filter(
       (each) => each.reportsTo === node.id && each.atMs > sinceMs,
     );
-    // compat(level 4): each node adds up all reports.
+    // compat(level 4): each node computes the totals itself, so reports are broadcast.
     const isToAll = reportsTo === node.id || record.level < levelFor.cacheTotals;
     const to = isToAll ? undefined : new Set([reportsTo, ...reporters.map((each) => each.node)]);
     await this.#publish({ measured, reportsTo, totals: this.#totals(record) }, to);
@@ -325,7 +342,7 @@ export class CacheTrimmer implements CachesApi {
     return 3 * requestTimeoutMs * this.#timestampRate + 2 * clockSkewMsMax;
   }
 
-  /** How far timestamps advance in a millisecond. */
+  /** How many milliseconds timestamps advance per millisecond of real time. */
   get #timestampRate(): number {
     const { node } = this.#options;
     return node.timestampNow() - node.wallNow() > aheadMsMin ? aheadRate : 1;
@@ -337,7 +354,7 @@ export class CacheTrimmer implements CachesApi {
     return reports.every(this.#isCurrent(record, afterMs)) ? reports : undefined;
   }
 
-  /** Returns a predicate for reports that arrived after `afterMs`, and match the current cluster record and settings. */
+  /** Returns a predicate that accepts a report if it arrived after `afterMs` and matches the current cluster record and settings. */
   #isCurrent(record: ClusterRecord, afterMs: number): (report: Heard | undefined) => report is Heard {
     const { caches, clock } = this.#options;
     const settings = JSON.stringify(caches.settings);
@@ -349,20 +366,20 @@ export class CacheTrimmer implements CachesApi {
       JSON.stringify(report.settings) === settings;
   }
 
-  /** The bytes of a cache in the cluster, by age; undefined until all nodes know its keys. */
+  /** The cluster-wide histogram of a cache's bytes by age; undefined until all nodes have identified the cache's keys. */
   #agesOf(reports: readonly Heard[], index: number): readonly AgePiece[] | undefined {
     const [nowMs, timestampMs] = [this.#options.clock.monotonicNow(), this.#options.node.timestampNow()];
     const told = reports.flatMap(({ measured, atMs, atTimestampMs }) => {
       const pieces = measured?.ages[index] ?? undefined;
       if (measured === undefined || pieces === undefined) return [];
-      // Timestamps that are in the future advance more slowly than real time.
+      // While timestamps are ahead of the wall clock, they advance more slowly than real time.
       const agoMs = measured.agoMs + Math.min(nowMs - atMs, Math.max(0, timestampMs - atTimestampMs));
       return [pieces.map(([ageMs, bytes]): AgePiece => [ageMs + agoMs, bytes])];
     });
     return told.length === reports.length ? joinedPieces(told) : undefined;
   }
 
-  /** Raises the cutoffs of caches that are too large. Returns whether there were any. */
+  /** Raises the cutoffs of caches that are too large. Resolves to true if any cutoff was raised. */
   async #trim(record: ClusterRecord): Promise<boolean> {
     const { node, caches, clock, observer } = this.#options;
     const reports = this.#reportsOf(record, this.#trimmedAtMs);
@@ -390,7 +407,7 @@ export class CacheTrimmer implements CachesApi {
     });
     const higher = caches.cuts.higher(cuts);
     if (higher.length === 0) return false;
-    // Reads of these keys wait while only some replicas know the new cutoff, so all replicas get it at the same time.
+    // Publish and apply the new cutoffs concurrently, because reads of the evicted keys wait while only some replicas know the cutoff.
     await Promise.all([this.#publish({ cuts: [...caches.cuts.all, ...higher] }), caches.raise(higher)]);
     this.#trimmedAtMs = clock.monotonicNow();
     observer.count('caches.trimmed', higher.length);

@@ -1,20 +1,20 @@
-/** The status of a node's caches, and the request that sets them. */
+/** The interface for reading the status of the caches and setting their size limits. */
 
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';
 
 export interface CacheStatus extends CacheLimit {
   /** The bytes of keys and values, without replication; undefined until all nodes have reported. */
   readonly usedBytes: number | undefined;
-  /** The eviction cutoff: keys last used before this time (wall milliseconds) are evicted. 0 if none are. */
+  /** The eviction cutoff, in wall-clock milliseconds: keys last used before this time are evicted. 0 if there is no cutoff yet. */
   readonly cutMs: number;
 }
 
 export interface CachesStatus {
   readonly caches: readonly CacheStatus[];
-  /** The keys evicted since the nodes started, and their bytes on the disk of one replica. */
+  /** The number of keys evicted since the nodes started, and the disk space that they took on one replica. */
   readonly goneKeys: number;
   readonly goneBytes: number;
-  /** The evicted keys that this node has counted. */
+  /** This node's contribution to `goneKeys`. */
   readonly ownGoneKeys: number;
 }
 
@@ -22,8 +22,8 @@ export interface CachesApi {
   readonly settings: CacheSettings;
   status(): CachesStatus;
   /**
-   * Sets the caches of the whole cluster. Rejects with `BAD_REQUEST` for invalid limits, or for an unconfirmed limit
-   * that would evict nearly all keys of its cache (confirmed-caches.ts).
+   * Replaces the cluster-wide cache settings. Rejects with `BAD_REQUEST` if a limit is invalid, or if it would evict nearly all keys of its
+   * cache and has not been confirmed (confirmed-caches.ts).
    */
   set(limits: readonly CacheLimit[], options?: { readonly isConfirmed?: boolean }): Promise<void>;
 }

@@ -11,7 +11,7 @@ import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
 
-/** A size must be confirmed if the current usage exceeds it by this factor. */
+/** A size limit must be confirmed if the current usage exceeds it by more than this factor. */
 const leastShare = 10;
 const confirmWithinMs = 60_000;
 
@@ -20,7 +20,7 @@ interface Parts {
   readonly caches: Pick<StoreCaches, 'estimate'>;
 }
 
-/** Describes a cache that would lose nearly all of its keys; undefined if none would. */
+/** Returns a warning if one of the limits would evict nearly all keys of its cache; otherwise undefined. */
 export async function lossBy(
   limits: readonly CacheLimit[],
   { node, caches }: Parts,

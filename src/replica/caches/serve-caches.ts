@@ -27,7 +27,8 @@ export async function serveCaches(
   const founding = config.caches ?? [];
   if (caches.settings.setAtMs === 0 && JSON.stringify(founding) !== JSON.stringify(caches.settings.caches)) {
     const loss = await lossBy(founding, parts);
-    const remedy = 'Give the size with its unit, or set it with "mini-dynamo settings --caches"';
+    const remedy =
+      'Check the unit of the size limit. If the limit is intended, set it with "mini-dynamo settings --caches"';
     if (loss !== undefined) throw new StoreError('CONFIG_INVALID', `${loss}. ${remedy}`);
   }
   const trimmer = new CacheTrimmer({ ...parts, timing: config.timing });

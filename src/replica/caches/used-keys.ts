@@ -1,11 +1,12 @@
 /**
- * Approximates LRU eviction: renews old values of a cache when they are read, so that keys in use are not evicted.
+ * Approximates LRU eviction. When a client reads an old value in a cache, the value is renewed (rewritten with a new timestamp), so that
+ * keys in use are not evicted.
  *
- * A value is old if it is in the older half of its cache. So a value is renewed at most twice in the time that it takes to replace the
- * whole cache, and the cache keeps nearly the same keys as with exact LRU.
+ * A value is old if it is in the older half of its cache. So a value is renewed at most twice per complete turnover of the cache, and the
+ * cache keeps nearly the same keys as with exact LRU.
  *
- * A renewal must lose to every client write, even one that so far exists only in hints. A plain write can't guarantee that, since it needs
- * a later timestamp than the value. So a renewal is a rewrite by consensus, which keeps the value's write time.
+ * A renewal must lose to every client write, even a write that so far exists only as a hint. A last-write-wins write can't guarantee that,
+ * since it needs a later timestamp than the value. So a renewal goes through consensus, which preserves the value's original write time.
  */
 
 import type { Dot } from '../../core/record/dot.ts';
@@ -23,7 +24,7 @@ export interface UsedKeysOptions {
   readonly observer: Observer;
 }
 
-/** The maximum renewals in flight. Further values are renewed at their next use. */
+/** The maximum number of renewals in flight. Beyond this limit, a value is not renewed until its next use. */
 const underWayMax = 64;
 
 export class UsedKeys implements UsedKeysListener {
@@ -53,10 +54,11 @@ export class UsedKeys implements UsedKeysListener {
     void this.#renew(copyOf(keyOf(key)), dot).finally(() => this.#underWay.delete(name));
   }
 
-  /** Renews a value. If that fails, its next use retries. */
+  /** Renews a value. If the renewal fails, it is retried at the value's next use. */
   async #renew(key: Uint8Array, dot: Dot): Promise<void> {
     const { node, observer } = this.#options;
-    // A key in a key group has its own version id (dot), which a rewrite of the group's record would not advance.
+    // A key group stores several keys in one record. Rewriting that record would not advance the key's own version id, so such a key is
+    // written explicitly.
     const isInGroup = node.groupOf(key) !== undefined;
     const outcome = await node.change({
       key,

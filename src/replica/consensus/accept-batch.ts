@@ -1,14 +1,15 @@
 /**
- * The accept phase: sends a batch of consensus versions to their replicas in one RPC each, and tallies the replies for each version. Once
- * an accept quorum holds a version, this node stores hints for the replicas that did not reply. Hints never count toward the quorum (rule
- * P2 in docs/internals/consensus.md).
+ * The Paxos accept phase: sends a batch of proposed versions to their replicas, in one RPC per replica, and tallies the replies for each
+ * version. Once an accept quorum holds a version, this node stores hints for the replicas that did not reply. Hints never count toward the
+ * quorum (rule P2 in docs/internals/consensus.md).
  *
- * Path `write` is the accept of a prepared round. The replicas have promised the ballots, and all are asked at once.
+ * Path `write` is the normal accept, after a prepare. The replicas have promised the ballots, and the accept is sent to all of them
+ * concurrently.
  *
  * Path `change` is the fast path, where one RPC is both prepare and accept. This node is a replica and has promised the ballots to itself
- * (F2). Another replica accepts only if it holds the base (the version from which the proposal was derived) or an earlier one, and no other
- * promise stands (F3). The two replicas then form a prepare quorum. This node stores its own copy only after another replica has accepted
- * (F4): otherwise a lone copy could win over later versions that were not derived from it.
+ * (F2). Another replica accepts only if it has no other outstanding promise, and its version is no newer than the version from which the
+ * proposal was derived (F3). The two replicas then form a prepare quorum. This node stores its own copy only after another replica has
+ * accepted (F4). Otherwise a version that only this node holds could win over later versions that were not derived from it.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -48,18 +49,18 @@ const lastRefusalMs = 20;
 /** A proposed version of one key. */
 export interface ProposedVersion {
   readonly record: StoredRecord;
-  /** Pages that the record adds to its tree. */
+  /** The new pages, if the value is a large collection that is stored as a B+tree. */
   readonly pages: readonly RunPage[];
-  /** The client's request, if that is traced. */
+  /** The trace span of the client's request; undefined if the request is not traced. */
   readonly span?: Span | undefined;
-  /** Called exactly once. */
+  /** Called exactly once, with the result of the accept. */
   readonly onResult: (result: AcceptResult) => void;
 }
 
 export interface AcceptBatchOptions {
   readonly nodeContext: NodeContext;
   readonly holders: Holders;
-  /** The accept quorum. */
+  /** The size of the accept quorum. */
   readonly needed: number;
   readonly path: 'write' | 'change';
   readonly changes: readonly ProposedVersion[];
@@ -71,13 +72,13 @@ export class AcceptBatch {
   readonly #timestampMs: number;
   readonly #sentAtMs: number;
   readonly #tallies: OwnerTallies;
-  /** For each version, the number of asked replicas that have refused it. On the fast path this node is not asked. */
+  /** For each version, the number of replicas that refused the accept request. On the fast path, this excludes the local replica. */
   readonly #refused: number[];
   /** For each version, whether this node has started to store its own copy. */
   readonly #isOwn: boolean[];
   readonly #isSettled: boolean[];
   readonly #asked: readonly NodeId[];
-  /** Asked replicas that have not replied yet. */
+  /** The replicas in `#asked` that have not replied yet. */
   readonly #awaited: Set<NodeId>;
   /** Replicas that did not confirm in time, and so may lack the versions. */
   readonly #silent: NodeId[] = [];
@@ -106,10 +107,10 @@ export class AcceptBatch {
     const { calls, config, isUp, writesUnderWay } = nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = this.#run;
-    // The stability floor (the tombstone GC watermark) must stay below the versions' timestamps while their RPCs are in flight.
+    // Keep the tombstone GC watermark below the versions' timestamps while their RPCs are in flight.
     writesUnderWay.begin(this.#timestampMs);
     this.#waiting = this.#asked.length + 1;
-    // The prepare phase may already have used one timeout since the ballots were minted.
+    // The prepare phase may already have taken up to one request timeout since the ballots were generated.
     const ageMsMax = path === 'write' ? 2 * timeoutMs : timeoutMs;
     const peers: NodeId[] = [];
     for (const owner of this.#asked) {
@@ -129,13 +130,13 @@ export class AcceptBatch {
   }
 
   /**
-   * A reply counts only while the placement is unchanged, and only within the request timeout: a replica that lost its disk relies on
-   * promises being used within that time.
+   * Tallies one replica's reply. The reply is ignored if the placement has changed or the request timeout has passed. The time limit is
+   * needed for safety: a replica that lost its disk assumes that its forgotten promises are no longer used after that time.
    */
   #onResult(owner: NodeId, result: CallResult): void {
     const { nodeContext, holders, changes, path } = this.#options;
     const { calls, clock, config } = nodeContext;
-    assert(this.#awaited.delete(owner), 'each acceptor answers once');
+    assert(this.#awaited.delete(owner), 'each acceptor must reply only once');
     const isLate = calls.isOver || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
     const isStored = !isLate && result.kind === 'stored' && result.count === changes.length;
     if (!isStored && owner !== config.id) this.#silent.push(owner);
@@ -155,14 +156,14 @@ export class AcceptBatch {
     this.#doneWithOne();
   }
 
-  /** Stores this node's own copies, now that another replica has accepted them (F4). */
+  /** Stores this node's own copies of the versions, once another replica has accepted them (F4). */
   #storeOwn(indexes: readonly number[]): void {
     const { nodeContext, holders } = this.#options;
     const { config } = nodeContext;
     this.#waiting++;
     for (const at of indexes) {
       const isAccepted = this.#asked.length === 0 || this.#tallies.agreed(at) > 0;
-      assert(isAccepted, 'the proposer of the fast path accepts only after another acceptor');
+      assert(isAccepted, 'on the fast path, another acceptor must accept before the proposer does');
       this.#isOwn[at] = true;
     }
     void this.#putHere(this.#partOf(indexes)).then((refusals) => {
@@ -183,7 +184,7 @@ export class AcceptBatch {
     const { nodeContext, path } = this.#options;
     const { replica, config } = nodeContext;
     const origin = replica.arrivals.originOf(path, config.id);
-    // The prepare phase, or the wait for another replica's reply, may already have used one timeout.
+    // The prepare phase, or the wait for another replica's reply, may already have taken up to one request timeout.
     return replica.put(run, { origin, ageMsMax: 2 * config.timing.requestTimeoutMs, path });
   }
 
@@ -210,7 +211,8 @@ export class AcceptBatch {
   #settle(at: number): void {
     if (this.#isSettled[at] === true || !this.#tallies.isSettled(at)) return;
     if (!this.#tallies.isMet(at)) {
-      // If the remaining replicas refuse too, the result is a definite `refused` instead of `missed`.
+      // Wait briefly if all replies so far are refusals. If the other replicas refuse too, the result is a definite `refused` instead of
+      // `missed`.
       const mayBeRefused =
         this.#awaited.size > 0 && this.#refused[at] === this.#asked.length - this.#awaited.size;
       if (!mayBeRefused) return this.#giveUp(at);
@@ -220,7 +222,7 @@ export class AcceptBatch {
     const { changes, nodeContext } = this.#options;
     const change = changes[at];
     if (change === undefined) return;
-    // Intents are not sent to other regions, which could not tell whether the transaction commits.
+    // A transaction's write intents are not sent to other regions, since those regions can't tell whether it commits.
     if (!change.record.isIntent) nodeContext.regionSending?.send(change.record, change.pages);
     change.onResult('chosen');
   }
@@ -238,7 +240,10 @@ export class AcceptBatch {
       this.#options.nodeContext.replica.promises.endPromise(record, record.version.dot, isHeld);
   }
 
-  /** Finishes the batch once all replicas have replied or timed out. Stores hints of the chosen versions for silent replicas. */
+  /**
+   * Called when an RPC or a local write finishes. After the last one, finishes the batch, and stores hints of the chosen versions for the
+   * replicas that did not reply.
+   */
   #doneWithOne(): void {
     if (--this.#waiting > 0) return;
     const { nodeContext, changes } = this.#options;

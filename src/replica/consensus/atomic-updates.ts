@@ -3,8 +3,9 @@
  * coordinate an update. An update passes admission control, waits in the queue of each of its records (key-queues.ts), and is applied by a
  * Paxos round (round.ts).
  *
- * Keys that never get an atomic update have no consensus overhead. After a key's first atomic update, its replicas refuse plain writes with
- * `AGREED` (A3), so plain writes also come here (W6), until the key is deleted and its tombstone is purged.
+ * Keys that never get an atomic update have no consensus overhead. After a key's first atomic update, its replicas refuse plain
+ * (last-write-wins) writes with `AGREED` (rule A3). Those writes then go through this class too (rule W6), until the key is deleted and its
+ * tombstone is purged.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -59,7 +60,7 @@ import {
 import type { RoundOptions } from './round.ts';
 import { runRounds } from './batch-rounds.ts';
 
-/** The share of its timeout that a request may spend waiting for admission. */
+/** The fraction of its timeout that a request may spend waiting for admission. */
 const waitShare = 0.5;
 
 export class AtomicUpdates implements Agreement {
@@ -75,7 +76,7 @@ export class AtomicUpdates implements Agreement {
     change: (key, decide, graceMs) => this.#agree(ofOneKey({ key, decide, graceMs }), 'ledger'),
     replaceIntent: (key) => this.#replaceIntent(key),
   });
-  /** Reads that rounds have requested in this tick. They are sent together. */
+  /** The reads that Paxos rounds have requested in this event-loop tick. They are sent as one batch. */
   readonly #reads: ReadRequest[] = [];
 
   constructor(options: {
@@ -120,7 +121,7 @@ export class AtomicUpdates implements Agreement {
     return this.#phases.nodeContext;
   }
 
-  /** Runs a client's atomic update. An update of several records needs the compatibility level of transactions. Never rejects. */
+  /** Runs a client's atomic update. Updating several records requires a compatibility level that supports transactions. Never rejects. */
   async change<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
     const { config, clock, observer, nodeClock } = this.#nodeContext;
     const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
@@ -168,7 +169,7 @@ export class AtomicUpdates implements Agreement {
     const { tombstone = false, options } = write;
     const change = changeOfWrite({ value, contentType, expiresAtMs, tombstone, options });
     const decide = (): Decision<undefined> => {
-      if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key is in a group now');
+      if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key now belongs to a key group');
       return { change, answer: undefined };
     };
     const client = { isGone: false, waitsUntilMs: write.client?.waitsUntilMs, span: write.span };
@@ -245,12 +246,12 @@ export class AtomicUpdates implements Agreement {
   }
 
   /**
-   * Resolves a transaction's write intent by a round that rewrites the key's value unchanged. Returns whether an accept quorum holds the
-   * result.
+   * Resolves a transaction's write intent by running a round that rewrites the key's value unchanged. Returns true if an accept quorum
+   * holds the result.
    */
   async #replaceIntent(key: Uint8Array): Promise<boolean> {
     const { siblingKeys } = this.#nodeContext;
-    // If the key keeps siblings, merging the siblings replaces the intent.
+    // A key with siblings needs no round, because merging its siblings replaces the intent.
     if (siblingKeys.has(keyBytes(key))) return true;
     const outcome = await this.#agree({ key, decide: changeNothing, isRewrite: true }, 'resolve intent');
     return outcome.kind === 'done';
@@ -262,13 +263,13 @@ export class AtomicUpdates implements Agreement {
     timeoutMs = this.#nodeContext.config.timing.requestTimeoutMs,
   ): Promise<ChangeOutcome<Answer>> {
     return new Promise((resolve) => {
-      // The cast is safe: the outcome carries the answer of `decide`, which has this type.
+      // The cast is safe because the outcome carries the result of `decide`, which has type `Answer`.
       const onOutcome = resolve as (outcome: ChangeOutcome<unknown>) => void;
       this.#queues.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#ground));
     });
   }
 
-  /** A majority read for an update that has already been admitted. */
+  /** Reads a key from a majority of its replicas. It bypasses admission control, since the update has already been admitted. */
   #read({ source: key }: NamedKey): Promise<ReadOutcome> {
     const { config } = this.#nodeContext;
     const send = (): void => this.#coordinator.readWithin(this.#reads.splice(0));
@@ -291,14 +292,20 @@ function changeNothing(): DecisionOnKeys<undefined> {
 
 const keep: Change = { kind: 'keep' };
 
-/** The `Change` that sets a key to this value. A large value is copied, unless its pages are in `home`, the key's current tree. */
+/**
+ * Returns the `Change` that sets a key to this value. The pages of a large value are copied, unless they are already in `home`, the key's
+ * current B+tree.
+ */
 function adoptionOf(value: HeldValue | undefined, home: PageTree | undefined): Change {
   return value
     ? changeTo({ ...value, trees: value.trees?.map((tree) => tree.within(home)) })
     : { kind: 'delete' };
 }
 
-/** The content of a write. Unwraps the sibling if the key stopped keeping siblings while the write was in flight. */
+/**
+ * Returns the content of a write. If siblings were disabled for the key while the write was in flight, extracts the value from its sibling
+ * encoding.
+ */
 function plainWriteOf(write: WriteRequest): Pick<WriteRequest, 'value' | 'contentType' | 'expiresAtMs'> {
   const siblings = write.contentType === siblingsType ? decodeSiblings(write.value)?.siblings : undefined;
   return siblings?.[0] ?? write;

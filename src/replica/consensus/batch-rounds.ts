@@ -1,4 +1,4 @@
-/** Runs Paxos rounds for one batch. On contended keys it takes a lease first, and backs off after a failure. */
+/** Runs Paxos rounds for one batch of updates. If the keys are contended, it acquires a lease first. It backs off after failed rounds. */
 
 import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -8,10 +8,13 @@ import type { Leases } from './key-leases.ts';
 import { recordsOf, type PendingUpdate } from './pending-update.ts';
 import { Round, type RoundEnd, type RoundOptions } from './round.ts';
 
-/** The number of consecutive failures before backoff starts. Until then, waiting for the lease is delay enough. */
+/** The number of consecutive failures before backoff starts. Until then, waiting for the lease provides enough delay. */
 const failuresWithoutPause = 2;
 
-/** Releases the batch after a round has succeeded or failed. Pending updates return to their queues. Never rejects. */
+/**
+ * Runs rounds until the batch succeeds or fails, then releases the batch. Updates that are still pending return to their queues. Never
+ * rejects.
+ */
 export async function runRounds(batch: Batch<PendingUpdate>, options: RoundOptions): Promise<void> {
   const { nodeContext } = options.phases();
   const { clock } = nodeContext;
@@ -32,7 +35,8 @@ export async function runRounds(batch: Batch<PendingUpdate>, options: RoundOptio
     else for (const change of batch.pending) change.needsPrepare = true;
     if (end === 'failed' || batch.isFree) break;
     if (end === 'unfinished') {
-      // Keep other nodes off the records during a slow change function: the first call acquires the leases, the second extends them.
+      // The update function is slow, so lock other nodes out of its records. The first `take` acquires the leases, and the second extends
+      // them.
       for (const key of records) options.leases.note(key);
       await options.leases.take(records, (leases ??= new Map()), onKept);
       await options.leases.take(records, leases, onKept);
@@ -47,13 +51,16 @@ export async function runRounds(batch: Batch<PendingUpdate>, options: RoundOptio
   batch.end();
 }
 
-/** A proposer mints no ballot until it has heard a peer's time: a ballot from a wrong clock would block later writes. */
+/**
+ * True if this node has not yet checked its clock against a peer's clock. It must not propose until then, because a ballot from a wrong
+ * clock would block later writes.
+ */
 function isClockUnchecked({ phases }: RoundOptions): boolean {
   const { nodeContext, needed } = phases();
   return !nodeContext.nodeClock.hasHeardPeer && needed.toPrepare > 1;
 }
 
-/** Randomized exponential backoff, which lets competing proposers finish. */
+/** Sleeps with randomised exponential backoff, so that competing proposers can finish. */
 async function pause(
   failed: readonly PendingUpdate[],
   { clock, random, observer }: NodeContext,
@@ -70,7 +77,10 @@ async function pause(
   await sleep(clock, 1 + random.below(longestMs));
 }
 
-/** An attempt that may have been chosen must be looked up soon, because a key's history is short (P4). */
+/**
+ * True if the update's last attempt may have been chosen. The update must then retry soon to learn the outcome, because a key remembers
+ * only a few recent versions (rule P4 in docs/internals/consensus.md).
+ */
 function isUrgent({ attempts }: PendingUpdate): boolean {
   return attempts.at(-1)?.isRefused === false;
 }
