@@ -85,12 +85,12 @@ const describing: Command = defineCommand(
 
 const scripts = new ScriptRunner((words) => commandOf(words));
 
-/** Preloads Lua. Otherwise the first script would wait a few hundred milliseconds. */
+/** Preloads the Lua engine, so that the first script does not wait a few hundred milliseconds for it to load. */
 export function prepareScripts(): void {
   scripts.prepare();
 }
 
-/** Every command, in the order of the documentation. */
+/** All commands, in the order in which the documentation lists them. */
 export const commands: readonly Command[] = [
   ...stringCommands,
   ...editingCommands,
@@ -133,21 +133,20 @@ export const commands: readonly Command[] = [
 ];
 
 const byName: ReadonlyMap<string, Command> = new Map(
-  // Programs send names in upper case, people in lower case: both are found without a conversion.
+  // Index both spellings to avoid a case conversion: client libraries send names in upper case, and people type them in lower case.
   commands.flatMap((command) => [
     [command.name, command],
     [command.name.toUpperCase(), command],
   ]),
 );
 
-/** Whether the command's arity allows this many words, including the name. */
+/** Whether the command's arity allows `count` arguments, including the command name. */
 export function takesWords(command: Command, count: number): boolean {
   return command.arity >= 0 ? count === command.arity : count >= -command.arity;
 }
 
 /**
- * The command of a request. Throws `CommandError` for an unknown or refused
- * name, or a wrong number of arguments.
+ * Looks up the command of a request. Throws `CommandError` if the command is unknown or unsupported, or has the wrong number of arguments.
  */
 export function commandOf(words: readonly Buffer[]): Command {
   const name = words[0]?.toString('latin1', 0, 64) ?? '';
@@ -161,12 +160,12 @@ export function commandOf(words: readonly Buffer[]): Command {
   return command.otherFor?.(words) ?? command;
 }
 
-/** Whether a name, in any case, is a Redis command, even one that this store refuses. */
+/** Whether `name` is a Redis command, including commands that this store does not support. Case-insensitive. */
 export function isCommandName(name: string): boolean {
   return byName.has(name.toLowerCase()) || whyRefused(name.toLowerCase()) !== undefined;
 }
 
-/** The error of Redis, which quotes up to 128 bytes of the name and about 128 bytes of the arguments. */
+/** Redis' "unknown command" error, which quotes up to 128 bytes of the name and about 128 bytes of the arguments. */
 function unknownCommand(words: readonly Buffer[]): CommandError {
   let beginning = '';
   for (const word of words.slice(1)) {
@@ -177,7 +176,7 @@ function unknownCommand(words: readonly Buffer[]): CommandError {
   return new CommandError(text, 'latin1');
 }
 
-/** The commands named after the subcommand; all commands if there are no names. */
+/** Looks up the command names that follow `COMMAND INFO` or `COMMAND DOCS`. Returns all commands if no name is given. */
 function named(words: readonly Buffer[]): readonly (Command | undefined)[] {
   return words.length === 2 ? commands : words.slice(2).map((name) => byName.get(optionOf(name)));
 }
@@ -201,7 +200,7 @@ function listed(words: readonly Buffer[]): readonly Command[] {
   }
 }
 
-/** The keys of a call, for `COMMAND GETKEYS`. */
+/** Extracts the keys from a full command, for `COMMAND GETKEYS`. */
 function keysIn(call: readonly Buffer[]): readonly Buffer[] {
   if (call.length < 2) throw wrongArguments('command|getkeys');
   const command = byName.get(optionOf(call[0]));

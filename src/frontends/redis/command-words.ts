@@ -1,4 +1,4 @@
-/** Parses command arguments as options and expiry times, with the error messages of Redis. */
+/** Parses command arguments as options and expiry times, using the same error messages as Redis. */
 
 import { wallMsMax } from '../../core/hybrid-logical-clock.ts';
 import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
@@ -6,10 +6,10 @@ import { integerOf, wholeNumberOf } from './numbers.ts';
 import { CommandError } from './reply.ts';
 import { fits64Bits } from '../values/whole-number.ts';
 
-/** The words of a request: the command name, then its arguments. */
+/** A parsed request: the command name, followed by its arguments. */
 export type Words = readonly Buffer[];
 
-/** Client input for an error message: one character per byte, up to the first zero byte, as Redis prints it. */
+/** Formats client input for an error message as Redis does: one character per byte, up to the first zero byte. */
 export function quotedOf(word: Buffer | undefined, bytesMax: number): string {
   return word?.toString('latin1', 0, bytesMax).replace(/\0[^]*/, '') ?? '';
 }
@@ -18,7 +18,7 @@ export function wrongArguments(name: string): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
 }
 
-/** An option or name in lower case, truncated if it is too long to be valid. */
+/** Converts an option or command name to lower case. Input longer than any valid name is truncated. */
 export function optionOf(word: Buffer | undefined): string {
   return word === undefined ? '' : word.toString('latin1', 0, 64).toLowerCase();
 }
@@ -35,8 +35,8 @@ export function isExpiryOption(option: string): option is ExpiryOption {
 }
 
 /**
- * The time that an expiry option specifies, in wall-clock milliseconds; it may be in the past. Like Redis, throws `CommandError` if the
- * milliseconds exceed 64 bits. Times are capped at the store's maximum, in the year 10889.
+ * Converts an expiry option and its argument to a wall-clock time in milliseconds, which may be in the past. Like Redis, throws
+ * `CommandError` if that time overflows 64 bits. The result is capped at the store's maximum time, in the year 10889.
  */
 export function instantOf(
   option: ExpiryOption,
@@ -45,14 +45,14 @@ export function instantOf(
 ): number {
   const amount = BigInt(wholeNumberOf(word));
   const milliseconds = option === 'ex' || option === 'exat' ? amount * 1_000n : amount;
-  // A zero or negative TTL has expired on every clock.
+  // A zero or negative TTL is not added to the current time, so the key expires immediately, regardless of clock skew.
   const isTtl = (option === 'ex' || option === 'px') && amount > 0n;
   const instantMs = isTtl ? BigInt(ttlStartMs(about.time)) + milliseconds : milliseconds;
   if (![milliseconds, instantMs].every(fits64Bits)) throw invalidExpiry(about.command);
   return Math.max(-wallMsMax, Math.min(Number(instantMs), wallMsMax));
 }
 
-/** `instantOf` for commands that accept only a positive amount. */
+/** Like `instantOf`, but throws `CommandError` unless the argument is positive. */
 export function expiryOf(
   option: ExpiryOption,
   word: Buffer | undefined,

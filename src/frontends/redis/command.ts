@@ -4,8 +4,9 @@
  * `COMMAND`, the arity check, the ordering of pipelined commands and docs/reference/redis-commands.md are all derived from this
  * description.
  *
- * A cell (`KeyCell`) is the in-memory working copy of one key. A key group is a set of keys, such as those with one {hash tag}, that are
- * replicated and updated as one unit. Plain reads and writes use quorums, without Paxos.
+ * A call is one invocation of a command. Its `words` are the command name, at index 0, and the arguments. A cell (`KeyCell`) is the
+ * in-memory working copy of one key. A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as
+ * one unit. Plain reads and writes use quorums, without Paxos.
  */
 
 import type { Parts } from '../../core/parts.ts';
@@ -16,12 +17,12 @@ import type { Reply } from './reply.ts';
 import type { Session } from './session.ts';
 import type { Want } from './blocking/take-request.ts';
 
-/** Runs a command. `words[0]` is its name as sent. Throws `CommandError` for a refusal. */
+/** Runs a command. `words[0]` is the command name as the client sent it. Throws `CommandError` to reject the call. */
 export type CommandHandler = (session: Session, words: readonly Buffer[]) => Reply | Promise<Reply>;
 
 /**
- * Runs a command on the value of its first key. The result must depend only on the arguments. To refuse the call, it throws `CommandError`
- * before it changes the cell.
+ * Runs a command on the value of its first key. The result must depend only on `cell` and `words`. To reject the call, the handler must
+ * throw `CommandError` before it changes the cell.
  */
 export type KeyHandler = (cell: KeyCell, words: readonly Buffer[]) => Reply;
 
@@ -42,59 +43,61 @@ export type CommandGroup =
   | 'transactions';
 
 export interface ElementWords {
-  /** Number of words per element. */
+  /** The number of arguments per element, such as 2 for a field and its value. */
   readonly each: number;
-  /** Position of the first element; by default the word after the key. */
+  /** Returns the index of the first element in `words`. By default, the elements start right after the key. */
   readonly from?: (words: readonly Buffer[]) => number;
-  /** Validates an element by its first word. Throws `CommandError` if the command would refuse the element. */
+  /** Validates the first argument of an element. Throws `CommandError` if the command would reject the element. */
   readonly check?: (word: Buffer | undefined) => unknown;
 }
 
 export interface CommandKeys {
-  /** Position of the first key among the words. */
+  /** The index of the first key in `words`. */
   readonly first: number;
-  /** Position of the last key; negative counts from the end. */
+  /** The index of the last key. A negative index counts from the end. */
   readonly last: number;
   readonly step: number;
-  /** Position of the number of keys, for commands that take one. */
+  /** The index of the `numkeys` argument, for commands that have one. */
   readonly countedAt?: number;
-  /** Finds the keys if their positions depend on other arguments. The fixed positions are 0 in that case. */
+  /** Extracts the keys if their positions depend on other arguments. If set, `keysOf` uses it instead of `first`, `last` and `step`. */
   readonly among?: (words: readonly Buffer[]) => readonly Buffer[];
 }
 
 /**
- * The context in which a keyless command runs. In a transaction or script, this is any one of its cells. Otherwise it is built from the
- * client's session.
+ * The context in which a keyless command runs. In a transaction or script, any of its cells serves as the context. Otherwise the context is
+ * built from the client's session.
  */
 export interface Scene {
-  /** Wall-clock milliseconds. */
+  /** The current wall-clock time in milliseconds. */
   readonly nowMs: number;
   /** The index of the selected database. */
   readonly database: number;
   /** Collects the pub/sub messages that the command publishes. */
   readonly outbox: Outbox;
-  /** Absent in a transaction or script. */
+  /** The calling client; absent in a transaction or script. */
   readonly client?: Session;
 }
 
 /**
- * The kinds of handler. A command has exactly one handler, which runs on the store access path (read, plain write, Paxos update) that
- * `plan.ts` chooses.
+ * The kinds of handler. A command has exactly one. `plan.ts` decides whether the handler runs as a read, a plain write or a Paxos update.
  */
 export interface Bodies {
   /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyCell.beside`). */
   readonly onKey: KeyHandler;
-  /** Describes a pop or read from whichever key has data, for commands that may block. Throws `CommandError` for invalid arguments. */
+  /**
+   * For commands that may block, such as `BLPOP`: parses the call into a description of the pop or read, which is applied to a key that has
+   * data. Throws `CommandError` for invalid arguments.
+   */
   readonly wants: (words: readonly Buffer[], keys: readonly Buffer[]) => Want;
-  /** Runs a script. `cell` may be any cell of the enclosing operation; the script reaches other keys through it. */
+  /** Runs a script. `cell` is any cell of the enclosing operation, and gives the script access to the other keys. */
   readonly script: (cell: KeyCell, words: readonly Buffer[]) => Parts<Reply>;
-  /** Needs no key and never blocks, so it can also run in scripts. */
+  /** Runs a command that needs no key and never blocks, and is therefore also allowed in scripts. */
   readonly anywhere: (scene: Scene, words: readonly Buffer[]) => Reply;
-  /** Acts on the connection, the node, or the whole keyspace. */
+  /** Runs a command that acts on the connection, the node, or the whole keyspace. */
   readonly run: CommandHandler;
 }
 
-/** A command with the words that a client sent. */
+/** One invocation of a command: its definition, and the name and arguments that the client sent. */
 export interface Call {
   readonly command: Command;
   readonly words: readonly Buffer[];
@@ -102,38 +105,41 @@ export interface Call {
 
 /** The properties that are parsed from a command's definition (`define-command.ts`). */
 export interface CommandSpec {
-  /** Lower case. */
+  /** The command name in lower case. */
   readonly name: string;
-  /** Number of words, including the name; negative means at least that many. */
+  /** The number of arguments, including the command name. As in Redis, -N means at least N. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
   readonly group: CommandGroup;
   readonly summary: string;
   /** The arguments as documentation shows them, such as `key [key ...]`. */
   readonly syntax: string;
-  /** Version of Redis that this command follows. */
+  /** The version of Redis whose behaviour this command implements. */
   readonly since: string;
   /**
-   * Flags, `@categories` and tips that `COMMAND` reports (`command-description.ts`). Also `secret` if the arguments may contain a password,
-   * and `while_listening` if a RESP2 subscriber may send the command.
+   * The flags, `@categories` and tips that `COMMAND` reports (`command-description.ts`). The list also includes `secret` if the arguments
+   * may contain a password, and `while_listening` if a RESP2 subscriber may send the command.
    */
   readonly remarks: readonly string[];
-  /** The required permissions by subcommand. The empty name covers all other calls. */
+  /** The permission that each subcommand requires. The entry for the empty string applies to all other calls. */
   readonly permissions: ReadonlyMap<string, Permission>;
-  /** Undefined for a command without keys. */
+  /** The key positions; undefined for a command without keys. */
   readonly keys: CommandKeys | undefined;
-  /** Blocks until one of its keys has data, except in a transaction or script. */
+  /** Whether the command blocks until one of its keys has data. It never blocks in a transaction or script. */
   readonly isBlocking: boolean;
 }
 
 export interface Command extends CommandSpec, Partial<Bodies> {
-  /** The position of the key, if every call has exactly one key. */
+  /** The index of the key in `words`, for commands that always have exactly one key. */
   readonly keyAt?: number;
   /** The keyspace event that `onKey` raises; empty for none. For a write, the default is the command's name. */
   readonly event: string;
-  /** Set if the trailing arguments are elements, of which there may be thousands. */
+  /** The layout of the trailing arguments, for commands that may receive thousands of collection elements in one call. */
   readonly elements?: ElementWords;
-  /** Fetches data that the command needs besides its keys, before the command runs. Returns undefined if the data is already loaded. */
+  /**
+   * Fetches any other data that the command needs before it runs, such as a script's source. Returns undefined if the data is already
+   * loaded.
+   */
   readonly prepare?: (session: Session, words: readonly Buffer[]) => Promise<void> | undefined;
   /** Throws `CommandError` for an unknown subcommand, or a wrong number of arguments for the subcommand (`subcommands.ts`). */
   readonly checkSubcommand?: (words: readonly Buffer[]) => void;
@@ -141,25 +147,34 @@ export interface Command extends CommandSpec, Partial<Bodies> {
   readonly inScripts?: Command;
   /** Whether this call is a blind write: it does not read its keys, so plain writes are enough. */
   readonly isBlind?: (words: readonly Buffer[]) => boolean;
-  /** Set if the command deletes its keys. `plainly` needs no consensus, so the returned count may be wrong under concurrent writes. */
+  /**
+   * Set for commands that delete their keys. With `plainly`, the delete needs no consensus, so the returned count may be wrong under
+   * concurrent writes.
+   */
   readonly deletes?: 'exactly' | 'plainly';
   /**
-   * If the keys share no key group, the call is split by key. The replies are then summed (`sum`), concatenated (`list`), or reduced to one
-   * `OK` (`all`).
+   * How replies are merged when a call is split by key because its keys are not in one key group. They are added up (`sum`), concatenated
+   * (`list`), or reduced to one `OK` (`all`).
    */
   readonly byKey?: 'sum' | 'list' | 'all';
-  /** A call with this many words is a plain read or write of `words[1]`, which the connection passes straight to the store. */
+  /**
+   * Enables a fast path. If `words` has exactly this length, the call is a plain read or write of the key `words[1]`, and the connection
+   * passes it straight to the store.
+   */
   readonly plainWords?: number;
-  /** Pipelined calls on one key may start while earlier calls are in flight. The queued calls then run as one batch, in order. */
+  /**
+   * Whether a pipelined call may start while earlier calls on the same key are in flight. Such calls are queued, and run in order as one
+   * batch.
+   */
   readonly followsTogether?: boolean;
   /**
-   * The counterpart of `followsTogether` for calls that may touch any key of a key group, such as scripts. Returns whether this call may be
-   * batched with other calls on the same group. No other command of their connection runs concurrently with them.
+   * Like `followsTogether`, but for calls that may access any key of a key group, such as scripts. Returns whether this call may be batched
+   * with other calls on the same group. While batched calls run, no other command of their connection does.
    */
   readonly followsInGroup?: (words: readonly Buffer[]) => boolean;
   /**
-   * A variant of the command that handles this call, for example because an option makes a read-only command write. Undefined for an
-   * ordinary call.
+   * Returns a variant of the command that must handle this call instead, for example because an option turns a read into a write. Returns
+   * undefined for an ordinary call.
    */
   readonly otherFor?: (words: readonly Buffer[]) => Command | undefined;
   /**
@@ -167,32 +182,32 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    * multi-key commands.
    */
   readonly isAlone?: (words: readonly Buffer[]) => boolean;
-  /** Whether this call writes the same result whatever its keys hold, so that running it twice is harmless. */
+  /** Whether this call writes the same result regardless of the current values of its keys, so that running it twice is harmless. */
   readonly isRepeatable?: (words: readonly Buffer[]) => boolean;
   /** Whether this call is read-only, although the command can write. */
   readonly isReading?: (words: readonly Buffer[]) => boolean;
-  /** Changes only the expiry of its key. */
+  /** Whether the command changes only the expiry of its key. */
   readonly keepsValue?: boolean;
   /**
-   * Whether this call can wake a blocked client, which may then read anything that was written before the call. Such a call waits for the
-   * earlier writes of its connection. True by default for scripts, and for commands that add to a list, a sorted set or a stream.
+   * Whether this call can wake a blocked client. Such a call waits for the earlier writes of its connection, because the woken client may
+   * read those writes. True by default for scripts, and for commands that add to a list, a sorted set or a stream.
    */
   readonly mayWake?: boolean | ((words: readonly Buffer[]) => boolean);
-  /** The call waits for earlier requests of its connection, but later requests don't wait for its reply. */
+  /** Set for publishing commands. The call waits for earlier requests of its connection, but later requests don't wait for its reply. */
   readonly isSentAhead?: boolean;
-  /** Whether this call changes cluster-wide state, although it names no key. */
+  /** Whether this call changes cluster-wide state, although it has no key arguments. */
   readonly changesShared?: (words: readonly Buffer[]) => boolean;
-  /** The command, or the listed subcommands, act on the client's connection, so they are not available over HTTP. */
+  /** Marks the command, or the listed subcommands, as acting on the client's connection, and therefore unavailable over HTTP. */
   readonly needsConnection?: true | readonly string[];
-  /** Advice for an operator: why a call may be slow, and what is faster. */
+  /** Advice for an operator: why the command may be slow, and which alternative is faster. */
   readonly effort?: string;
-  /** Changes the subscriptions of its connection. */
+  /** Whether the command changes the subscriptions of its connection. */
   readonly isSubscribing?: boolean;
   /** Whether the command runs immediately between `MULTI` and `EXEC`, instead of being queued. */
   readonly runsInTransaction?: boolean;
 }
 
-/** The keys of a call, in their order. */
+/** Extracts the keys of a call, in argument order. */
 export function keysOf({ keys }: Pick<Command, 'keys'>, words: readonly Buffer[]): readonly Buffer[] {
   if (keys === undefined) return [];
   if (keys.among !== undefined) return keys.among(words);

@@ -1,16 +1,16 @@
 /**
- * The databases of `SELECT`, implemented as key prefixes. Key `cart` of database 1 is stored as `@db1/cart`, and has that name in the HTTP
- * API, in user permissions, in exports and everywhere else. Database 0 has no prefix: it holds all other keys, except this frontend's
+ * The databases of `SELECT`, implemented as key prefixes. Key `cart` of database 1 is stored as `@db1/cart`. The HTTP API, user
+ * permissions, exports and everything else use this stored name. Database 0 has no prefix: it holds all other keys, except this frontend's
  * internal keys.
  */
 
 export interface Database {
   readonly index: number;
-  /** Empty for database 0. */
+  /** The prefix of the database's stored keys; empty for database 0. */
   readonly prefix: Buffer;
 }
 
-/** As many as Redis has by default. */
+/** The number of databases, equal to the default in Redis. */
 export const databaseCount = 16;
 export const databases: readonly Database[] = Array.from({ length: databaseCount }, (_, index) => ({
   index,
@@ -21,12 +21,12 @@ export const firstDatabase: Database = { index: 0, prefix: Buffer.alloc(0) };
 export const keptPrefix = Buffer.from('@db0/');
 const otherPrefixes = [keptPrefix, ...databases.slice(1).map(({ prefix }) => prefix)];
 
-/** The stored key for a key name in a database. */
+/** Converts a key name in a database to the stored key, by adding the database's prefix. */
 export function storedKeyOf({ prefix }: Database, name: Uint8Array): Buffer {
   return prefix.length === 0 && Buffer.isBuffer(name) ? name : Buffer.concat([prefix, name]);
 }
 
-/** The name that a stored key has in a database; undefined if the key is in another database. */
+/** Converts a stored key to its name in a database, by removing the prefix. Returns undefined if the key is not in that database. */
 export function nameIn({ index, prefix }: Database, stored: Uint8Array): Uint8Array | undefined {
   if (index === 0) {
     const isElsewhere = stored[0] === 0x40 && otherPrefixes.some((other) => startsWith(stored, other));

@@ -1,6 +1,6 @@
 /**
- * One view of the frontend per database (`database.ts`). Commands reach keys only through the view of their database, so they see key names
- * without the prefix.
+ * One `ServerView` per `SELECT` database (`database.ts`). Commands access keys only through the view of their database, so they see key
+ * names without the database's prefix.
  */
 
 import { databases } from './database.ts';
@@ -14,7 +14,7 @@ export class DatabaseViews {
     this.#views = [first];
   }
 
-  /** Undefined if the index is out of range. */
+  /** Returns the view of a database; undefined if the index is out of range. */
   at(index: number): ServerView | undefined {
     const database = databases[index];
     const [first] = this.#views;

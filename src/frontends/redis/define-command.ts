@@ -3,12 +3,12 @@
  *
  *   defineCommand('hlen key', 'hash fast 2.0.0', 'Returns the number of fields.', (cell) => …)
  *
- * The first argument is the syntax as documented, from which the arity and the key positions are derived. The second has the command group,
- * the flags, and the version of Redis that the command follows. Remarks (further flags, command tips and ACL categories for `COMMAND`) may
- * follow the version: `'hash write fast 2.0.0 denyoom'`.
+ * The first argument is the syntax as documented, from which the arity and the key positions are derived. The second lists the command
+ * group, the flags, and the version of Redis whose behaviour the command implements. Remarks (further flags, command tips and ACL
+ * categories for `COMMAND`) may follow the version: `'hash write fast 2.0.0 denyoom'`.
  *
- * A command on keys needs read or write access to them. Any other command must declare its permission, or it is refused to every user:
- * `needs:user`, or for single subcommands `needs:admin=kill,pause`.
+ * A command with keys requires read or write access to them. Any other command must declare its permission, or no user may run it. For
+ * example, `needs:user` applies to the whole command, and `needs:admin=kill,pause` to two subcommands.
  */
 
 import type { Permission } from '../access/permission.ts';
@@ -63,10 +63,10 @@ export function defineCommand(
   if (command.onKey === undefined) return command;
   const isWrite = flags.includes('write');
   const onKeys = { ...command, event: given.event ?? (isWrite ? name : '') };
-  // Multi-key commands do not overlap with other pipelined commands, since they may have large replies or read further keys. Commands that
-  // only return a count are exempt.
+  // Multi-key commands do not run concurrently with other pipelined commands, since they may have large replies or read undeclared keys.
+  // Commands that only return a count are exempt.
   if (keys === undefined || !isOneKey(keys)) return byKey === 'sum' ? onKeys : { isAlone: always, ...onKeys };
-  // Only updates are batched: the large replies of batched reads would fill the memory.
+  // Only updates are batched, because a batch of reads with large replies could exhaust memory.
   return { ...onKeys, keyAt: keys.first, followsTogether: isWrite && (isAlone ?? isBlind) === undefined };
 }
 
@@ -107,19 +107,19 @@ function permissionsIn(remark: string): readonly (readonly [subcommand: string, 
     : subcommands.split(',').map((name) => [name, permission as Permission]);
 }
 
-/** The arity of a syntax string; negative if more words may follow. Subcommands check their own arity. */
+/** Derives the arity from a syntax string; negative if there are optional arguments. Subcommands check their own arity. */
 export function arityOfCall(call: string): number {
   if (/^\S+ [A-Z]/.test(call)) return -2;
   let needed = call;
   for (let before = ''; before !== needed;) [before, needed] = [needed, needed.replace(/ ?\[[^[\]]*\]/g, '')];
-  // Count only the first alternative of a choice: no other alternative is shorter.
+  // For a choice such as `<A | B>`, count only the first alternative, which is always the shortest.
   for (let before = ''; before !== needed;)
     [before, needed] = [needed, needed.replace(/<([^<>|]*) \|[^<>]*>/g, '$1')];
   const words = needed.split(' ').length;
   return call.includes('[') ? -words : words;
 }
 
-/** The key positions of a syntax string. Undefined if it has no keys, or if subcommands or options precede the keys. */
+/** Derives the key positions from a syntax string. Undefined if it has no keys, or if subcommands or options precede the keys. */
 function keysOfCall(call: string): CommandKeys | undefined {
   const words = call.replaceAll(/<[^<>]*>/g, 'choice').split(' ');
   const countedAt = words.indexOf('numkeys');

@@ -1,6 +1,6 @@
 /**
- * Commands with thousands of elements, as sent by programs that copy a whole collection. They run in parts, so that the node can serve
- * other clients in between, and still take effect atomically.
+ * Splits commands with thousands of elements, such as those sent by tools that copy a whole collection. The node serves other clients
+ * between the parts, but the command still takes effect atomically.
  */
 
 import type { MaybeParts, Parts } from '../../core/parts.ts';
@@ -9,7 +9,7 @@ import type { Call, KeyHandler } from './command.ts';
 import type { KeyCell } from './key-cell.ts';
 import { CommandError, integerReply, StoppedOperation, type Reply } from './reply.ts';
 
-/** This many elements of a large collection, in any order, take about 100 ms. */
+/** The maximum number of elements per part. Applying this many to a large collection takes about 100 ms, whatever their order. */
 const elementsAtOnce = 4_000;
 
 /** Runs a command on the value of its key, in parts if the call has many elements. */
@@ -22,7 +22,7 @@ export function inElementParts(
   const { each, from: firstIn = () => 2, check } = elements;
   const from = firstIn(words);
   const count = (words.length - from) / each;
-  // If the last element is incomplete, run the command unsplit, so that it reports the error itself.
+  // If the last element lacks an argument, do not split the command, so that its handler reports the error.
   if (count <= elementsAtOnce || !Number.isInteger(count)) return cell.during(event, onKey, words);
   // Validate first: an invalid element in a later part would abort the whole transaction that contains the command.
   if (check !== undefined) for (let at = from; at < words.length; at += each) check(words[at]);
@@ -35,7 +35,7 @@ export function inElementParts(
   return partByPart(cell, parts, run, command.group === 'list' ? 'last' : 'sum');
 }
 
-/** Runs the parts in order. The reply is the sum of their counts, or for a list the final length. */
+/** Runs the parts in order. The reply is the sum of their integer replies or, for a list, the final length. */
 function* partByPart(
   cell: KeyCell,
   parts: readonly Words[],

@@ -2,7 +2,7 @@
  * A cell: the in-memory working copy of one key while commands run on it.
  *
  * A single command, the commands of a transaction, or the calls of a script modify the cell in order; then the store writes the result
- * once. A cell is loaded from the stored value, and discarded after one run.
+ * once. A cell is loaded from the stored value, and discarded afterwards; a retry gets a fresh cell.
  *
  * An operation is one command, script, transaction or batch that runs against the store. A key group is a set of keys, such as those with
  * one {hash tag}, that are replicated and updated as one unit.
@@ -33,27 +33,27 @@ export interface OperationOfCells {
   readonly time: TimeBounds;
   /** The maximum value size of the store. A command that would exceed it is refused before it allocates memory. */
   readonly valueBytesMax: number;
-  /** A collection above this size is stored as B+trees. By default none is. */
+  /** Collections larger than this many bytes are stored as B+trees. If absent, B+trees are not used. */
   readonly treesFromBytes?: number;
   /** Whether hash fields may have expiries. False by default. */
   readonly storesFieldExpiries?: boolean;
-  /** Random numbers in [0, 1). They differ between requests, but a retry of the same operation gets the same sequence. */
+  /** Returns random numbers in [0, 1). Each request gets a different sequence, but a retry of an operation gets the same sequence again. */
   readonly random: () => number;
-  /** A seed for `math.random`. It differs between the scripts of an operation, but a retry of the operation gets the same seeds. */
+  /** Returns a seed for Lua's `math.random`. Each script of an operation gets a different seed, but a retry gets the same seeds again. */
   nextSeed?(): number;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
-  /** Whether a `MONITOR` client watches the commands of scripts. */
+  /** Whether any client is running `MONITOR`, so that the commands called by scripts must be reported. */
   readonly isWatched?: boolean;
-  /** Absent in a single-key operation. */
+  /** The operation's key group; absent in a single-key operation. */
   readonly group?: GroupInOperation | undefined;
   /** Whether this is a dry run, which only finds out whether the operation would change anything. */
   readonly isTrial?: boolean;
-  /** Set for read-only commands, which may share a decoded value. */
+  /** A cache of the last decoded value. It is set only for read-only commands, since they can safely share a value. */
   readonly lastRead?: LastRead | undefined;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
-  /** Finds the cell of another key. Absent in a single-key operation, whose only cell is returned for every key. */
+  /** Returns the cell of another key. Absent in a single-key operation; `KeyCell.beside` then returns the same cell for every key. */
   beside?(key: Buffer, database: number): KeyCell;
 }
 
@@ -70,18 +70,18 @@ export interface KeyListing {
   readonly cursor: string;
 }
 
-/** The key of a cell, by its name in a database. */
+/** Identifies a cell's key by its name and its database index. */
 export interface CellPlace {
   readonly name: Buffer;
   readonly database: number;
 }
 
-/** The key group of an operation, whose keys the operation may list. */
+/** The key group on which an operation runs, with a function to list the group's keys. */
 export interface GroupInOperation {
   readonly server: { readonly database: Database; readonly scanPlaces: ScanPlaces };
   /** The key of the record that stores the group. */
   readonly name: Uint8Array;
-  /** A sorted page of the group's stored key names. `last` is set if more keys may follow. */
+  /** Returns a sorted page of the group's stored key names. If more keys may follow, `last` is the key at which to continue. */
   readonly keysAfter: (
     after: Uint8Array | undefined,
     limit: number,
@@ -89,9 +89,11 @@ export interface GroupInOperation {
 }
 
 /**
- * The work of an operation on its cells. It may run many times, each time on fresh cells, and only the last run counts. So it must depend
- * only on its cells, and change nothing else. A run throws `MissingPages` if it needs B+tree pages that are not loaded yet, and is
- * discarded if it needs a key that has not been read.
+ * The function that an operation runs on its cells. It may run many times, each time on fresh cells, and only the last run takes effect. It
+ * must therefore depend only on its cells, and have no other side effects.
+ *
+ * A run throws `MissingPages` if it needs B+tree pages that are not loaded yet. A run is also discarded if it needs a key that has not been
+ * read from the store.
  */
 export type Repeated<Answer = Reply> = (cell: KeyCell) => MaybeParts<Answer>;
 
@@ -104,7 +106,7 @@ export class KeyCell {
   readonly name: Buffer;
   /** The index of the key's database. */
   readonly database: number;
-  /** The keyspace events of the key so far, by their Redis names. */
+  /** The Redis names of the keyspace events that commands have raised for this key so far. */
   readonly events: string[] = [];
   readonly #held: HeldValue | undefined;
   /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
@@ -112,7 +114,7 @@ export class KeyCell {
   #value: KeyValue | undefined;
   #expiresAtMs = 0;
   #changes = 0;
-  /** How many of the changes only set the expiry. */
+  /** The number of changes, out of `#changes`, that affected only the expiry. */
   #expiryChanges = 0;
 
   constructor(
@@ -151,15 +153,18 @@ export class KeyCell {
   }
 
   /**
-   * The cell of another key in the same operation, or this cell for its own name. `database` defaults to this key's database. Throws
-   * `CommandError` for a key that can't join the operation.
+   * Returns the cell of another key in the same operation, or this cell if `key` is its own name. `database` defaults to this key's
+   * database. Throws `CommandError` if the key can't be added to the operation.
    */
   beside(key: Buffer, database = this.database): KeyCell {
     if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
     return this.operation.beside?.(key, database) ?? this;
   }
 
-  /** The cell of the first of `keys`; this cell if there are none. Throws `CommandError` if a key can't join the operation. */
+  /**
+   * Adds all `keys` to the operation and returns the cell of the first key, or this cell if `keys` is empty. Throws `CommandError` if a key
+   * can't be added.
+   */
   firstOf(keys: readonly Buffer[]): KeyCell {
     const [first = this] = keys.map((key) => this.beside(key));
     return first;
@@ -200,7 +205,7 @@ export class KeyCell {
     checkFieldExpiry({ storesFieldExpiries: this.operation.storesFieldExpiries === true });
   }
 
-  /** The version that the operation read; undefined for a missing key. */
+  /** The id (dot) of the version that the operation read; undefined if the key was missing. */
   get dot(): Dot | undefined {
     return this.#held?.dot;
   }
@@ -209,13 +214,13 @@ export class KeyCell {
     return this.#isRead ? this.#value !== undefined : this.#held !== undefined;
   }
 
-  /** Undefined if the key does not exist. */
+  /** The current value; undefined if the key does not exist. */
   get value(): KeyValue | undefined {
     this.#read();
     return this.#value;
   }
 
-  /** Wall-clock milliseconds; 0 means never. */
+  /** The expiry time in wall-clock milliseconds; 0 if the key does not expire. */
   get expiresAtMs(): number {
     this.#read();
     return this.#expiresAtMs;
@@ -229,7 +234,7 @@ export class KeyCell {
     return value as ValueOf<Kind>;
   }
 
-  /** Sets the value; also call it after modifying the value in place. Keeps the expiry. An empty collection deletes the key. */
+  /** Sets the value and keeps the expiry. Must also be called after a value is modified in place. An empty collection deletes the key. */
   put(value: KeyValue): void {
     if (value !== this.#value) this.#hideExpiredFields(value);
     if (value.kind !== 'string' && isEmptyValue(value)) {
@@ -268,7 +273,7 @@ export class KeyCell {
     this.#expiresAtMs = expiresAtMs;
   }
 
-  /** Deletes the key, even if it seems absent: a write whose outcome is unknown may still arrive. */
+  /** Deletes the key. This is a change even if the key appears to be absent, because an earlier, timed-out write may still arrive. */
   delete(): void {
     this.#changes++;
     this.#isRead = true;
@@ -276,7 +281,10 @@ export class KeyCell {
     this.#expiresAtMs = 0;
   }
 
-  /** Runs one command on this cell. If the command changes the key and raises no event itself, `event` is raised, unless it is empty. */
+  /**
+   * Runs one command on this cell. If the command changes the key without raising a keyspace event, raises `event` for it. An empty `event`
+   * disables this.
+   */
   during<Result>(
     event: string,
     run: (cell: KeyCell, words: readonly Buffer[]) => Result,
@@ -293,14 +301,14 @@ export class KeyCell {
       if (event === 'set' && this.#expiresAtMs !== 0 && this.#expiresAtMs !== expiresAtMs)
         events.push('expire');
     } else if (isThere) {
-      // A `…STORE` command with an empty result has only deleted its destination.
+      // A `…STORE` command with an empty result only deletes its destination, so it raises only `del`.
       if (!/^(?:del|expire|\w*store)$/.test(event)) events.push(event);
       events.push('del');
     }
     return result;
   }
 
-  /** The change that the store must apply to match this cell. */
+  /** The write that the store must apply so that the key matches this cell. */
   get change(): Change {
     if (this.#changes === 0) return { kind: 'keep' };
     if (this.#value === undefined) return { kind: 'delete' };

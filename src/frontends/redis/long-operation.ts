@@ -2,8 +2,9 @@
  * Time slicing for an operation that may take seconds, such as a script that cleans up a queue, or a transaction with thousands of
  * commands.
  *
- * The operation pauses every few milliseconds, so that the node can do other work. The caller repeats `goOn` until it returns a result. A
- * run is based on one version of the keys: if the version changes, the run restarts; otherwise the result is reused.
+ * The operation pauses every few milliseconds, so that the node can do other work. The caller repeats `goOn` until it returns a result. If
+ * the keys have changed between two calls, the operation restarts. Otherwise it resumes, or returns its cached result if it has already
+ * finished.
  */
 
 import { isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
@@ -18,7 +19,10 @@ import { CommandError, StoppedOperation } from './reply.ts';
 export const operationClock = {
   /** Milliseconds on the monotonic clock. */
   monotonicMs: (): number => performance.now(),
-  /** CPU time of this thread, so that load from other processes does not count. On Node 20 and 22, CPU time of all threads. */
+  /**
+   * CPU time of this thread in milliseconds, which is unaffected by other processes. On Node 20 and 22, it covers all threads of the
+   * process.
+   */
   processorMs: (): number => {
     const { user, system } = Object.hasOwn(process, 'threadCpuUsage')
       ? process.threadCpuUsage()
@@ -27,20 +31,20 @@ export const operationClock = {
   },
 };
 
-/** See `KeysToChange.versionOf`. */
+/** Returns an id for the stored values of the operation's keys. See `KeysToChange.versionOf`. */
 type VersionOf = () => string | undefined;
 
 export class LongOperation<Result> {
-  /** Set once the first part has run. */
+  /** Identifies the version of the keys on which the current run is based. Undefined until the first time slice has run. */
   #versionOf: VersionOf | undefined;
   #parts: Parts<Result> | undefined;
   #done: { readonly result: Result } | undefined;
-  /** CPU time used after the first part, including runs that were discarded. */
+  /** CPU time used so far, including discarded runs. The first time slice of a run is not counted. */
   #usedMs = 0;
 
   /**
    * Runs the next time slice. Returns the result if the operation has finished, and `unfinished` otherwise. Throws `StoppedOperation` once
-   * the operation exceeds its CPU limit. Without `versionOf`, runs all parts without pausing.
+   * the operation exceeds its CPU limit. If `versionOf` is undefined, runs the whole operation without pausing.
    */
   goOn(versionOf: VersionOf | undefined, begin: () => MaybeParts<Result>): Result | 'unfinished' {
     if (versionOf === undefined) {
@@ -61,8 +65,8 @@ export class LongOperation<Result> {
       return this.#nextPart();
     } catch (error) {
       this.end();
-      // The paused run was reading the B+tree pages loaded for an earlier call of `goOn`. Restart it, to find out which pages are missing
-      // in the current call.
+      // A resumed run still reads from the B+tree pages that were loaded for an earlier call of `goOn`. Restart it, so that it reports the
+      // pages that the current call lacks.
       if (error instanceof MissingPages) return this.goOn(versionOf, begin);
       throw error;
     }
@@ -85,7 +89,7 @@ export class LongOperation<Result> {
   }
 }
 
-/** Runs all parts without pausing. Throws `StoppedOperation` if they take too long. */
+/** Runs the work to completion without pausing. Throws `StoppedOperation` if it uses too much CPU time. */
 function atOnce<Result>(work: MaybeParts<Result>): Result {
   if (!isInParts(work)) return work;
   const untilMs = operationClock.processorMs() + clientLimits.unpausedMsMax;

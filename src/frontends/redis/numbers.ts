@@ -9,24 +9,24 @@ import { integerIn, fits64Bits, type WholeNumber } from '../values/whole-number.
 
 /** The maximum length of a float's text, as in Redis. */
 const floatBytesMax = 5 * 1024;
-/** The maximum number of decimal places of a sum, as in Redis. */
+/** The maximum number of decimal places in the result of `INCRBYFLOAT`, as in Redis. */
 const fractionDigitsMax = 17;
 const decimalPattern = /^([+-]?)(?:(\d+)\.?(\d*)|\.(\d+))(?:e([+-]?\d+))?$/i;
 const hexadecimalPattern = /^([+-]?)0x(?=\.?[\da-f])([\da-f]*)\.?([\da-f]*)(?:p([+-]?\d+))?$/i;
 
-/** Parses an integer. For invalid input, throws a `CommandError` whose message refers to the input as `what`. */
+/** Parses an integer. Throws `CommandError` for invalid input; `what` names the argument in the error message. */
 export function wholeNumberOf(bytes: Uint8Array | undefined, what = 'value'): WholeNumber {
   const value = integerIn(bytes);
   if (value === undefined) throw new CommandError(`ERR ${what} is not an integer or out of range`);
   return value;
 }
 
-/** `wholeNumberOf`, rounded beyond 2^53: for counts, positions and times. */
+/** Like `wholeNumberOf`, but returns a `number`, which loses precision beyond 2^53. Use it for counts, positions and times. */
 export function integerOf(bytes: Uint8Array | undefined, what?: string): number {
   return Number(wholeNumberOf(bytes, what));
 }
 
-/** Throws `CommandError` if the sum exceeds 64 bits. */
+/** Adds two integers. Throws `CommandError` if the sum overflows 64 bits. */
 export function addIntegers(left: WholeNumber, right: WholeNumber): WholeNumber {
   if (typeof left === 'number' && typeof right === 'number' && Number.isSafeInteger(left + right)) {
     return left + right;
@@ -43,7 +43,7 @@ export function minusOf(value: WholeNumber): WholeNumber {
   return -value;
 }
 
-/** Parses a number as C's `strtod` does. Undefined if other text follows the number, and for `nan`. */
+/** Parses a number as C's `strtod` does. Returns undefined for `nan`, and if any text follows the number. */
 export function doubleIn(text: string): number | undefined {
   const infinity = /^\s*([+-]?)inf(?:inity)?$/i.exec(text);
   if (infinity !== null) return infinity[1] === '-' ? -Infinity : Infinity;
@@ -78,14 +78,17 @@ export function doubleText(value: number): string {
     const sign = exponent < 0 ? '-' : '+';
     return `${trimmed(digits)}e${sign}${String(Math.abs(exponent)).padStart(2, '0')}`;
   }
-  // `toFixed` rounds the exact value, so it would differ from `rounded` in the rare case of a tie.
+  // Place the decimal point by hand, because `toFixed` would break rounding ties differently from `rounded`.
   const sign = value < 0 ? '-' : '';
   const all = digits.replace(/[-.]/g, '');
   if (exponent < 0) return trimmed(`${sign}0.${'0'.repeat(-exponent - 1)}${all}`);
   return trimmed(`${sign}${all.slice(0, exponent + 1)}.${all.slice(exponent + 1)}`);
 }
 
-/** The sum of two floats as text, for `INCRBYFLOAT` and `HINCRBYFLOAT`. Throws `CommandError`, with `message` if `held` is invalid. */
+/**
+ * Adds two floats and returns the sum as text, for `INCRBYFLOAT` and `HINCRBYFLOAT`. Throws `CommandError` for invalid input or a
+ * non-finite sum. `message` is the error text to use if the stored value, `held`, is not a float.
+ */
 export function addFloats(held: Uint8Array, increment: Uint8Array, message?: string): string {
   const [left, right] = [floatWordOf(held), floatWordOf(increment)];
   const isFinite = Number.isFinite(doubleOf(left, message)) && Number.isFinite(doubleOf(right));
@@ -107,7 +110,7 @@ function binaryIn(
   };
 }
 
-/** A float as a fixed-point number with `fractionDigitsMax` decimal places. */
+/** Parses a float into a fixed-point number with `fractionDigitsMax` decimal places. */
 function decimalOf(word: Buffer): bigint {
   const text = word.toString('latin1');
   const binary = binaryIn(text);
@@ -138,17 +141,20 @@ function decimalText(value: bigint): string {
   return `${value < 0n ? '-' : ''}${whole}${fraction === '' ? '' : '.'}${fraction}`;
 }
 
-/** The bytes as a `Buffer`; empty if they are too long to be a float. */
+/** Wraps the bytes in a `Buffer`. Returns an empty buffer, which fails to parse, if they are too long to be a float. */
 function floatWordOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length < floatBytesMax ? bytes.length : 0);
 }
 
-/** 17 significant digits with an exponent. C rounds a tie to the even digit, JavaScript away from zero. */
+/**
+ * Formats a number in exponential notation with 17 significant digits. Ties are rounded to even as in C, whereas JavaScript rounds them
+ * away from zero.
+ */
 function rounded(value: number): string {
   const text = value.toExponential(16);
   const end = text.indexOf('e');
-  // Detect a rounding tie. A number with exactly `places` binary places also has that many decimal places, so it has 18 significant digits,
-  // of which the last is 5.
+  // Detect a tie: an exact value of 18 significant digits that ends in 5. The 18th digit is at decimal place `places`. The decimal
+  // expansion ends there, with a 5, if and only if the number has exactly `places` binary places.
   const places = 17 - Number(text.slice(end + 1));
   const isTie = Number.isInteger(value * 2 ** places) && !Number.isInteger(value * 2 ** (places - 1));
   const last = Number(text[end - 1]);

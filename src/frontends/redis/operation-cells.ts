@@ -29,8 +29,8 @@ import { seededRandom } from './seeded-random.ts';
 import { areTogether, type ServerView, type Session } from './session.ts';
 
 /**
- * How the operation accesses the store (its access path). `look` is a dry run on a plain read: changes are discarded, and all keys but the
- * first appear to be missing.
+ * How the operation accesses the store (its access path). `look` is a dry run that uses a plain read: its changes are discarded, and all
+ * keys except the first appear to be missing.
  */
 export type OperationPath = Way | 'look';
 
@@ -54,7 +54,7 @@ export class ListingWanted extends Error {
   }
 }
 
-/** The key of a query in `OperationOfClients.listings`. */
+/** The map key under which `OperationOfClients.listings` stores the result of a query. */
 export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
   return `${cursor} ${count} ${pattern?.toString('latin1') ?? '*'}`;
 }
@@ -62,16 +62,16 @@ export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
 /** The state that all runs of an operation share. */
 export interface OperationOfClients {
   readonly way: OperationPath;
-  /** The declared keys. */
+  /** The keys that the operation declared up front. */
   readonly keys: readonly Buffer[];
   /** The view of the operation's database. */
   readonly server: ServerView;
-  /** The first key: its name in the database, and its stored name. */
+  /** The first key. `key` is its name in the database, and `stored` includes the database prefix. */
   readonly key: Buffer;
   readonly stored: Uint8Array;
-  /** Every session needs permission for every key. */
+  /** The clients on whose behalf the operation runs. Each of them needs permission for every key. */
   readonly sessions: readonly Session[];
-  /** Every run gets the same random numbers, so that the reply matches the stored result. */
+  /** The random seed. All runs use the same seed, so that the reply matches the stored result. */
   readonly seed: number;
   /** The key listings that earlier runs requested. */
   readonly listings: ReadonlyMap<string, KeyListing> | undefined;
@@ -99,7 +99,7 @@ export class OperationCells implements OperationOfCells {
   readonly lastRead: LastRead | undefined;
   /** The cell of the first key. */
   readonly first: KeyCell;
-  /** Set once a command has used `outbox`. */
+  /** The pub/sub messages to send; undefined until a command first uses `outbox`. */
   messages: Outbox | undefined;
   readonly #operation: OperationOfClients;
   /** Whether the access path can handle several keys atomically. */
@@ -111,7 +111,7 @@ export class OperationCells implements OperationOfCells {
   #random: (() => number) | undefined;
   #seeds = 0;
 
-  /** Throws `CommandError` for a key that can't take part in an operation. */
+  /** Throws `CommandError` if the operation may not access its first key. */
   constructor(operation: OperationOfClients, held: HeldKeys, time: TimeBounds) {
     const { server, way } = operation;
     this.#operation = operation;
@@ -133,7 +133,7 @@ export class OperationCells implements OperationOfCells {
   }
 
   nextSeed(): number {
-    // Increments of the golden ratio keep the seeds far apart.
+    // Step by the 32-bit golden ratio constant, which spreads the seeds evenly.
     return (this.#operation.seed + Math.imul(this.#seeds++, 0x9e37_79b9)) | 0;
   }
 
@@ -153,7 +153,7 @@ export class OperationCells implements OperationOfCells {
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
-  /** The cell of a key, by its name in a database. Throws `CommandError` for a key that can't join this operation. */
+  /** Returns the cell of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
   beside(name: Buffer, database: number): KeyCell {
     const { server, way, keys } = this.#operation;
     if (way === 'look') return new KeyCell(undefined, this, { name, database });
@@ -176,7 +176,7 @@ export class OperationCells implements OperationOfCells {
     return added.cell;
   }
 
-  /** Throws `ListingWanted` for a query that no earlier run has made. */
+  /** Returns a page of keys, adjusted for the operation's own changes. Throws `ListingWanted` if the page has not been fetched yet. */
   listKeys(query: KeyQuery): KeyListing {
     const { listings, server, way } = this.#operation;
     const listing = listings?.get(nameOfQuery(query));
@@ -206,7 +206,7 @@ export class OperationCells implements OperationOfCells {
     const { server, way } = this.#operation;
     if (this.#isTogether && server.node.siblings.keys.has(keyBytes(stored)))
       throw new CommandError(
-        `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings, so it cannot be updated or read atomically`,
+        `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings (concurrent versions), so it cannot be updated or read atomically`,
       );
     if (!server.access.isOpen && way !== 'no key')
       this.#check(stored, (user) => user.mayRead(stored) || (!readingWays.has(way) && user.mayWrite(stored)));
@@ -254,7 +254,7 @@ export class OperationCells implements OperationOfCells {
     return this.#operation.sessions.every((session) => session.has((user) => user.mayRead(key)));
   }
 
-  /** Throws `CommandError` if a client lacks this permission for the key. */
+  /** Throws `CommandError` unless the user of every client passes `isAllowed`. */
   #check(key: Uint8Array, isAllowed: (user: User) => boolean): void {
     const refused = this.#operation.sessions.find((session) => !session.has(isAllowed));
     if (refused === undefined) return;
@@ -273,7 +273,7 @@ function textOf(key: Uint8Array): string {
 export function notTogether(keys: readonly Uint8Array[]): CommandError {
   const [first, second] = [keys[0], keys.at(-1)].map((key) => quotedOf(Buffer.from(key ?? []), 128));
   return crossSlot(
-    `"${first}" and "${second}" share no key group. Keys with the same {tag} share one if "groups" in ` +
-      'nodes.json has "{}"',
+    `"${first}" and "${second}" share no key group. Give them the same {tag}, and make sure that the "groups" ` +
+      'setting includes "{}"',
   );
 }

@@ -2,7 +2,7 @@
  * Per-key queues. Updates that arrive while another update of their key is in flight run as the next batch, in order. So a hot key is
  * decoded and written once per batch, and a pipeline does not pay for one Paxos round per command.
  *
- * An update that has not started after `limits.queueWaitMsMax` is refused.
+ * An update is rejected if it has not started within `limits.queueWaitMsMax`.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -31,12 +31,12 @@ const leftBehind = errorReply(
 );
 
 const waitedTooLong = errorReply(
-  `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on its keys; nothing was changed`,
+  `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on the same keys, and timed out; nothing was changed`,
 );
-/** A busy queue measures its age by a timer, so that no command has to read a clock. */
+/** The period of the timer that advances a busy queue's `ageMs`. The timer saves a clock read for each command. */
 const tickMs = 1_000;
 
-/** The queues of each database, by name. */
+/** For each database, its queues by name. */
 const queuesOf = new WeakMap<ServerView, RenewedMap<string, Queue>>();
 
 /** Whether a queue has updates in flight. */
@@ -44,7 +44,7 @@ export function isBusy(server: ServerView, queue: string): boolean {
   return queuesOf.get(server)?.has(queue) === true;
 }
 
-/** Queues an update. It runs in one batch with all updates that join the queue before the batch is evaluated. */
+/** Queues an update. All updates that are in the queue when a batch is evaluated run together in that batch. */
 export function changeInQueue(
   session: Session,
   name: string,
@@ -65,7 +65,7 @@ export function changeInQueue(
 
 class Queue {
   readonly waiting: Part[] = [];
-  /** Time since a second request arrived. */
+  /** A coarse clock for queue timeouts. It starts when the first request has to wait, and advances by `tickMs`. */
   ageMs = 0;
   #cancelTick: (() => void) | undefined;
   readonly #server: ServerView;
@@ -77,7 +77,10 @@ class Queue {
     this.#server = server;
   }
 
-  /** Drains the queue, and removes it in the same tick as the last check. Otherwise a request that arrived in between would never run. */
+  /**
+   * Drains the queue, then removes it from `queues`. The last check for requests and the removal happen in the same tick, because a request
+   * that arrived between them would never run.
+   */
   async run(queues: RenewedMap<string, Queue>, name: string): Promise<void> {
     queues.set(name, this);
     while (this.waiting.length > 0) {
@@ -98,7 +101,7 @@ class Queue {
     });
   }
 
-  /** Refuses requests that have waited too long, except those of the current batch, which may have run. */
+  /** Rejects requests that have waited too long. Requests in the current batch are exempt, because they may already have run. */
   #refuseLate(): void {
     const from = this.#sessions.length;
     let end = from;
@@ -134,7 +137,8 @@ class Queue {
     }
     const failed = waiting.splice(0, this.#sessions.length);
     this.#sessions = [];
-    // A single request may have failed the batch: its script was stopped, it exceeded a limit, or its user lost a permission.
+    // The batch may have failed because of one request, whose script was aborted, which exceeded a limit, or whose user lost a permission.
+    // In that case, retry each request separately.
     const mayBeOfOne = failed.length > 1 && !isTemporary(answer) && !answer.text.startsWith('UNKNOWN ');
     for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
   }
@@ -144,8 +148,8 @@ class Queue {
     if (sessions.length > 0 && this.#server.wallNow() > this.#joinUntilMs) return;
     const isBegun = sessions.length > 0;
     for (const { session } of this.waiting.slice(sessions.length)) {
-      // After this process was stalled (frozen), a batch is held back until connections that closed during the stall have been detected. A
-      // request that joined the batch after it began would bypass that check.
+      // After this process has stalled (been frozen), a new batch is delayed until the node has detected which connections closed during
+      // the stall. A request that joined a running batch would bypass that check.
       const { sentAfterStalls } = session;
       if (isBegun && this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
       sessions.push(session);
@@ -168,7 +172,7 @@ class Queue {
     );
   }
 
-  /** A request that failed in a batch may succeed alone. */
+  /** Runs a request from a failed batch on its own, since another request may have caused the failure. */
   #runAlone(part: Part): Promise<Reply> {
     if (this.#isLate(part)) return Promise.resolve(this.#timeOut());
     return runOperation(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);

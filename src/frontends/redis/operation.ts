@@ -1,9 +1,9 @@
 /**
  * An operation: a unit of work on some keys, such as a command, a script, a transaction or a batch of these. Each key is accessed through a
- * cell (`KeyCell`), a mutable in-memory copy of its value. It runs for any number of clients, including none. Once it has taken effect, it
- * records its writes in the clients' sessions, raises its keyspace events and sends its pub/sub messages.
+ * cell (`KeyCell`), a mutable in-memory copy of its value. An operation runs on behalf of zero or more clients. Once it has taken effect,
+ * it records its writes in the clients' sessions, raises its keyspace events and sends its pub/sub messages.
  *
- * The work may run several times, each time on fresh cells (`operation-cells.ts`), and only the last run counts.
+ * The work may run several times, each time on fresh cells (`operation-cells.ts`), and only the last run takes effect.
  */
 
 import { MissingPages } from '../../core/pages/page-tree.ts';
@@ -44,11 +44,11 @@ export interface WantedOperation<Answer = Reply> extends Pick<
   /** The declared keys. `work` receives the cell of the first key. */
   readonly keys: readonly Buffer[];
   readonly work: Repeated<Answer>;
-  /** Called before each run, to add the clients that have joined in the meantime. */
+  /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
   readonly join?: (() => void) | undefined;
   /** The key listings that the work has requested so far. */
   readonly listings?: ReadonlyMap<string, KeyListing>;
-  /** By default the span of the running command. */
+  /** The tracing span; by default the span of the running command. */
   readonly span?: Span | undefined;
 }
 
@@ -91,8 +91,8 @@ async function runWithListing<Answer>(
   { query }: ListingWanted,
 ): Promise<Answer | ErrorReply> {
   const listings = new Map(wanted.listings);
-  // All clients of a batch have the same user, so any of them can list the keys. No client may join the batch from here on, since the
-  // listing would predate that client's request.
+  // All clients of a batch have the same user, so the keys can be listed on behalf of any of them. From here on, no request may join the
+  // batch, because the listing would be older than that request.
   const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
   if (session === undefined || listings.size >= listingsMax) return tooManyListings;
   const listing = await listKeys(session, query).catch(replyOfThrown);
@@ -102,7 +102,7 @@ async function runWithListing<Answer>(
 }
 
 const tooManyListings = errorReply(
-  `ERR a script may list ${listingsMax} pages of keys. Nothing was changed: return the cursor from the script, and call it again`,
+  `ERR a script may list ${listingsMax} pages of keys at most; nothing was changed. Return the cursor from the script, and continue in another call`,
 );
 
 type OperationDecision<Answer> = DecisionOnKeys<Answer | ErrorReply | ListingWanted>;
@@ -191,7 +191,7 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
     for (const session of this.sessions) {
       session.countHolders(acknowledged);
       for (const { key, change } of session.changed === undefined ? [] : changes) {
-        // A key that is stored inside a key group's record has no tombstone, and so no version, after it is deleted.
+        // A key in a key group is stored inside the group's record. Deleting it leaves no tombstone, so there is no version to record.
         const isGone = change.kind === 'delete' && node.groupOf(key) !== undefined;
         session.changed?.set(keyText(keyBytes(key)), isGone ? noDot : dot);
       }
@@ -206,8 +206,8 @@ interface Written {
 }
 
 /**
- * Runs the parts of an operation in order. An error becomes the reply of its part, except that a `StoppedOperation` aborts all parts.
- * `afterEach` decides whether to continue, pause or stop.
+ * Runs the parts of an operation, such as the commands of a transaction, in order. If a part throws, the error becomes its reply, but a
+ * `StoppedOperation` aborts all parts. `afterEach` decides whether to continue, pause or stop.
  */
 export function* runInOrder<Part>(
   parts: readonly Part[],

@@ -1,6 +1,6 @@
 /**
- * Plans how a call runs, before any access to the store: as a read, a plain write, an atomic update under consensus, a blocking wait, or a
- * request to another region. This is the only place that makes the choice. `run-call.ts` executes the plan.
+ * Decides how a command call will run, before the store is accessed. It can be a read, a plain write, an atomic update under consensus, a
+ * blocking wait, or a request to another region. This is the only place that makes the choice. `run-call.ts` executes the plan.
  *
  * Plain reads and writes use quorums, without Paxos. A key group is a set of keys, such as those with one {hash tag}, that are replicated
  * and updated as one unit. A key's home region is the region that executes its writes.
@@ -15,25 +15,31 @@ import type { Session, WatchedKey } from './session.ts';
 import { notTogether } from './operation-cells.ts';
 
 export type Plan =
-  /** The home region of the keys runs the call. */
+  /** The call is forwarded to the home region of its keys. */
   | { readonly kind: 'home'; readonly region: string; readonly mayWait: boolean }
   /** The command has no key: it acts on the connection, the node, or the whole keyspace. */
   | { readonly kind: 'run' }
-  /** Tries the keys one by one: `wait` blocks until a key has data, `take` does not block. */
+  /** The keys are tried one by one. `wait` blocks until a key has data; `take` does not block. */
   | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants']; readonly keys: readonly Buffer[] }
-  /** Split by key: in batches of plain reads or writes if `way` is set, and otherwise as one separately planned call per key. */
+  /**
+   * The call is split by key. If `way` is set, it runs as batches of plain reads or writes. Otherwise each key becomes a separate call with
+   * its own plan.
+   */
   | { readonly kind: 'by key'; readonly way: Way | undefined }
   | OperationPlan;
 
-/** One operation, on one of the store's access paths (`Way`). */
+/** A plan to run the call as one operation. `kind` is the access path: how the operation reads and writes the store. */
 export interface OperationPlan {
   readonly kind: Way;
   readonly keys: readonly Buffer[];
-  /** The name of a queue (`operation-queues.ts`). Updates that wait in one queue run as one batch, and a read waits for them. */
+  /** The name of the queue to use (`operation-queues.ts`). Queued updates run as one batch. A read joins the queue only if it is busy. */
   readonly queue?: string | undefined;
 }
 
-/** Plans a call outside a transaction. With `at once`, the call never blocks. Throws `CommandError` for arguments that can't be parsed. */
+/**
+ * Plans a call outside a transaction. If `when` is `at once`, the call never blocks. Throws `CommandError` for arguments that can't be
+ * parsed.
+ */
 export function planOf(session: Session, call: Call, when: 'at once' | 'in time' = 'in time'): Plan {
   const { command, words } = call;
   const { keyAt, wants, byKey } = command;
@@ -66,7 +72,7 @@ function queueOfGroup({ user }: Session, group: Uint8Array): string {
   return `group ${JSON.stringify(user?.name ?? null)} ${textOf(group)}`;
 }
 
-/** The access path of a call that never needs consensus, whatever its keys are; undefined for other calls. */
+/** The access path of a call that needs no consensus on any key; undefined for all other calls. */
 function plainWayOf({ command: { flags, keyAt, byKey, isBlind, deletes }, words }: Call): Way | undefined {
   // A read-only command with neither `keyAt` nor `byKey` may need to read several keys atomically.
   if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
@@ -81,12 +87,13 @@ function wayOfKey(session: Session, call: Call, key: Buffer): Way | undefined {
   if (deletes !== undefined && session.areGrouped([key])) return undefined;
   const isUnagreed = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
   if (isUnagreed) return 'plain delete';
-  // A key under consensus is deleted by a Paxos round anyway, so reading it first would only add a round trip.
+  // If the key is already under consensus, deleting it takes a Paxos round anyway. A plain delete would only add the round trip of its
+  // initial read.
   if (deletes === 'plainly' && session.node.isUnderConsensus(session.storedKeyOf(key))) return undefined;
   return plainWayOf(call);
 }
 
-/** Plans work that may turn out to need further keys. A read of one key outside any key group starts as a plain read. */
+/** Plans an operation that may access undeclared keys. A read of one key outside any key group is first tried as a plain read. */
 export function operationOn(
   session: Session,
   keys: readonly Buffer[],
@@ -103,8 +110,7 @@ export interface CallsOfTransaction {
 }
 
 /**
- * Decides whether the calls of a transaction run atomically or one by one. Throws `CommandError` if the calls need atomicity and can't get
- * it.
+ * Decides whether the calls of a transaction run atomically or one by one. Throws `CommandError` if they must run atomically but cannot.
  */
 export function planOfTransaction(
   session: Session,
@@ -115,18 +121,19 @@ export function planOfTransaction(
   // If the keys are not all in one key group, an atomic transaction is slower than running its commands separately.
   const areCostly = transactions !== 'all' && keys.length > 1 && !session.areGrouped(keys);
   if (areCostly && transactions === 'one-key' && (isWatching || onKeys.length > 1)) {
-    throw crossSlot('"redisTransactions" in nodes.json allows transactions on one key only');
+    throw crossSlot('multi-key transactions are disabled by "redisTransactions" in nodes.json');
   }
   const isPlain = !isWatching && onKeys.every(mayRunTwice);
   // A pub/sub message must be sent only if the writes of its transaction take effect.
   const isTelling = calls.some(({ command }) => command.isSentAhead === true);
   const isOneOperation = isWatching || isTelling || onKeys.length > 1 || keys.length > 1;
-  // Scripts may access keys that they have not declared.
+  // Even without declared keys, two scripts must run atomically, since they may access undeclared keys.
   const areTogether =
     keys.length === 0 ? onKeys.length > 1 && session.node.supportsTransactions : session.areTogether(keys);
   const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
   if (isOneOperation && !(areCostly && isPlain) && areTogether) {
-    // `WATCH` compares the versions from before a batch, so it would miss changes by other clients in the same batch.
+    // Do not batch a transaction that uses `WATCH`. It compares the versions from before the batch, so it would miss changes by other
+    // clients in the same batch.
     const [key] = !isWatching && !isReading && session.areGrouped(keys) ? keys : [];
     const group = key && session.node.groupOf(session.storedKeyOf(key));
     return {
@@ -139,8 +146,8 @@ export function planOfTransaction(
     onKeys.length > 1 && keys.length > 1 ? onKeys.find((call) => !mayRunTwice(call)) : undefined;
   if (decisive === undefined) return { kind: 'by call' };
   throw crossSlot(
-    `${decisive.command.name.toUpperCase()} depends on the value of its key, and these keys share no key group. ` +
-      'Send it without MULTI, or give the keys the same {tag}',
+    `${decisive.command.name.toUpperCase()} depends on the value of its key, so the transaction must be atomic, but its keys share no key group. ` +
+      'Send the command outside MULTI, or give the keys the same {tag}',
   );
 }
 
@@ -149,7 +156,7 @@ function mayRunTwice({ command, words }: Call): boolean {
     return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(words) === true;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    // A call with a syntax error changes nothing, and gets its error when it runs.
+    // A call with a syntax error changes nothing, so it is safe to repeat. The error is reported when the call runs.
     return true;
   }
 }

@@ -7,21 +7,23 @@ export interface RequestLimits {
   readonly lineBytesMax: number;
   readonly argumentsMax: number;
   readonly argumentBytesMax: number;
-  /** Total size of a request's arguments, including `argumentOverheadBytes` for each. */
+  /** Maximum total size of a request's arguments, including `argumentOverheadBytes` for each. */
   readonly requestBytesMax: number;
 }
 
 export interface RedisLimits extends RequestLimits {
-  /** Requests of one connection that are running, or whose replies are not yet written to the socket. */
+  /** Maximum number of requests per connection that are running, or whose replies are not yet written to the socket. */
   readonly pipelineMax: number;
-  /** Bytes of unsent replies, per connection and in total. */
+  /** Maximum bytes of unsent replies, per connection and in total. */
   readonly outputBytesMax: number;
   readonly outputBytesTotalMax: number;
-  /** Bytes of received but unanswered requests of all connections. */
+  /** Maximum bytes of received requests that have no reply yet, across all connections. */
   readonly requestBytesTotalMax: number;
+  /** How long a client may leave its replies unread before it is disconnected. */
   readonly readStallMs: number;
+  /** How long a client may pause in the middle of a request before it is disconnected. */
   readonly stallMs: number;
-  /** Time during which a refused client's input is still read and discarded before the connection closes. */
+  /** How long the server keeps reading and discarding a rejected client's input before it closes the connection. */
   readonly lingerMs: number;
 }
 
@@ -31,15 +33,19 @@ export interface RedisLimits extends RequestLimits {
  */
 export const batchCpuMsMax = 50;
 
-/** A batch that has waited this long accepts no more clients, because the deadline of its first client applies to all. */
+/**
+ * How long after its start a batch of updates still accepts new requests. It is limited because all requests in a batch share the deadline
+ * of the first.
+ */
 export const joinMsMax = 500;
 
 /**
- * The maximum number of key listing pages that one script may read, unless it lists a single key group. The script is rerun for each page.
+ * The maximum number of `SCAN` pages that one script may read, because the script is rerun for each page. The limit does not apply to
+ * listing a single key group.
  */
 export const listingsMax = 100;
 
-/** Memory of an argument in addition to its bytes. */
+/** The memory overhead of each argument, in addition to its length. */
 export const argumentOverheadBytes = 64;
 
 /** The limits for a node that accepts values of up to `valueBytesMax`. */

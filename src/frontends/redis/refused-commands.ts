@@ -1,8 +1,8 @@
 /**
  * Redis commands that this store does not support, each with a reason or an alternative.
  *
- * They are refused by name, so that a client's developer learns the reason. A name that is neither here nor in the command table gets the
- * "unknown command" error of Redis.
+ * Each is listed by name, so that its error message can say why it is unsupported. A name that is neither here nor in the command table
+ * gets Redis' "unknown command" error.
  */
 
 const administrative =
@@ -22,7 +22,7 @@ const byName: ReadonlyMap<string, string> = new Map(
   reasons.flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
 
-/** The error message for a refused command; undefined for any other name. */
+/** The error message for an unsupported command; undefined for any other name. */
 export function whyRefused(name: string): string | undefined {
   const reason = byName.get(name);
   return reason === undefined ? undefined : `ERR ${name.toUpperCase()} ${reason}`;

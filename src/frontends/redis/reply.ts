@@ -10,38 +10,39 @@ import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 type FoundOutcome = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
 export type Reply =
-  /** A status such as `OK`; one line. */
+  /** A one-line status, such as `OK`. */
   | { readonly kind: 'simple'; readonly text: string }
   /**
-   * A one-line error, whose first word is the error code. With `latin1` each character is a byte, for errors that quote a client's input.
+   * A one-line error, whose first word is the error code. With the `latin1` encoding, each character is sent as one byte, so that an error
+   * can quote a client's input unchanged.
    */
   | { readonly kind: 'error'; readonly text: string; readonly encoding?: 'latin1' }
-  /** `bigint` beyond 2^53. */
+  /** An integer. Values beyond 2^53 are `bigint`. */
   | { readonly kind: 'integer'; readonly value: number | bigint }
-  /** A bulk string in RESP2. `text`, if set, is the number with more digits than `%.17g` would print. */
+  /** A double; a bulk string in RESP2. If `text` is set, it is sent instead of `value`, to give more digits than `%.17g` would print. */
   | { readonly kind: 'double'; readonly value: number; readonly text?: string }
-  /** 1 or 0 in RESP2. */
+  /** A boolean; 1 or 0 in RESP2. */
   | { readonly kind: 'boolean'; readonly value: boolean }
   /** An integer of any length; a bulk string in RESP2. */
   | { readonly kind: 'big-number'; readonly text: string }
-  /** Bytes, which must not change after the reply is made. */
+  /** A bulk string. The bytes must not be modified after the reply is created. */
   | { readonly kind: 'bulk'; readonly value: Uint8Array }
-  /** The outcome of a read, unchanged: its value is sent as a bulk string. */
+  /** A successful read, as the store returned it. Its value is sent as a bulk string. */
   | FoundOutcome
   /**
-   * A bulk string from text, as UTF-8. With `latin1` each character is a byte, as in the elements of
-   * collections.
+   * Text that is sent as a bulk string, in UTF-8 by default. With `latin1`, each character is one byte; collections hold their elements in
+   * this form.
    */
   | { readonly kind: 'text'; readonly text: string; readonly encoding?: 'latin1' }
   | { readonly kind: 'null' }
   /** A null array, which RESP2 distinguishes from a null string. */
   | { readonly kind: 'null-array' }
   | { readonly kind: 'array'; readonly items: readonly Reply[] }
-  /** An array in RESP2. */
+  /** A set; an array in RESP2. */
   | { readonly kind: 'set'; readonly items: readonly Reply[] }
   /** An array of pairs; one flat array in RESP2. */
   | { readonly kind: 'pairs'; readonly entries: readonly (readonly [Reply, Reply])[] }
-  /** A flat array of names and values in RESP2. */
+  /** A map; a flat array of names and values in RESP2. */
   | { readonly kind: 'map'; readonly entries: readonly (readonly [Reply, Reply])[] }
   /** A map; an array of pairs in RESP2. */
   | { readonly kind: 'nested-map'; readonly entries: readonly (readonly [Reply, Reply])[] }
@@ -49,20 +50,20 @@ export type Reply =
   | { readonly kind: 'push'; readonly items: readonly Reply[] }
   /** Several consecutive replies. */
   | { readonly kind: 'several'; readonly replies: readonly Reply[] }
-  /** A reply that another region has encoded for the client. */
+  /** A reply that was already encoded by the region to which the request was forwarded. */
   | { readonly kind: 'encoded'; readonly value: Uint8Array }
   /** Human-readable text; a bulk string in RESP2. */
   | { readonly kind: 'verbatim'; readonly text: string };
 
 export type ErrorReply = Extract<Reply, { readonly kind: 'error' }>;
 
-/** The versions of the protocol. */
+/** The RESP version. */
 export type ProtocolVersion = 2 | 3;
 
 export const okReply: Reply = { kind: 'simple', text: 'OK' };
 export const nullReply: Reply = { kind: 'null' };
 
-/** An error that a handler throws instead of returning it. */
+/** An error reply in the form of an exception, so that a handler can throw it. */
 export class CommandError extends Error {
   readonly reply: ErrorReply;
 
@@ -81,12 +82,12 @@ export class StoppedOperation extends CommandError {
   }
 }
 
-/** The refusal of a command on a value of another type. */
+/** The error for a command that is applied to a value of the wrong type. */
 export function wrongType(): CommandError {
   return new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value');
 }
 
-/** Refuses an operation whose keys cannot be updated atomically together. The message starts like the error of Redis Cluster. */
+/** The error for keys that cannot be updated in one atomic operation. The message starts with the same text as in Redis Cluster. */
 export function crossSlot(reason: string): CommandError {
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${reason}`);
 }
@@ -111,7 +112,7 @@ export function arrayReply(items: readonly Reply[]): Reply {
   return { kind: 'array', items };
 }
 
-/** A map with names as bulk strings. */
+/** A map reply whose keys are bulk strings. */
 export function mapReply(fields: Readonly<Record<string, Reply>>): Reply {
   return { kind: 'map', entries: Object.entries(fields).map(([name, value]) => [textReply(name), value]) };
 }

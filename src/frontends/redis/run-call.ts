@@ -16,7 +16,7 @@ import { runOperation } from './operation.ts';
 import { replyOfThrown } from './store-replies.ts';
 import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
 
-/** With `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
+/** Plans and runs a call. If `when` is `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
 export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {
   const plan = planOf(session, call, when);
   const preparing = plan.kind === 'home' ? undefined : call.command.prepare?.(session, call.words);
@@ -89,7 +89,10 @@ export function runOn(cell: KeyCell, call: Call): MaybeParts<Reply> {
   return work(cell, words);
 }
 
-/** Runs a keyless command outside any operation. A pub/sub message is sent at once, so the reply can count receivers on all nodes. */
+/**
+ * Runs a keyless command outside any operation. A pub/sub message is published immediately, so that the reply can report the number of
+ * receivers on all nodes.
+ */
 function runAlone(client: Session, { command, words }: Call): Reply | Promise<Reply> {
   const { wallNow, database } = client.server;
   const outbox = new Outbox(client);

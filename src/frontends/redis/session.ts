@@ -1,7 +1,7 @@
 /**
- * A session: the state of a connection that its commands see, such as the node and the client's settings.
+ * A session: the per-connection state that commands can access, such as the node and the client's settings.
  *
- * Besides the store, commands change only their session.
+ * A command modifies only the store and its own session.
  *
  * A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit. Siblings are concurrent
  * versions of a key that are kept side by side, as in Dynamo. Plain reads and writes use quorums, without Paxos.
@@ -40,7 +40,10 @@ import type { RecentRates } from './admin/recent-rates.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
 import type { Want } from './blocking/take-request.ts';
 
-/** The frontend as commands see it. Its plain reads and writes present one value per key, even for keys with siblings. */
+/**
+ * The server state that commands can access, scoped to one database. Its plain reads and writes return or store one value per key, even for
+ * keys with siblings.
+ */
 export interface ServerView extends Store, KeyFollowers {
   readonly database: Database;
   /** The views of all databases. */
@@ -53,17 +56,17 @@ export interface ServerView extends Store, KeyFollowers {
   /** Whether `FLUSHALL` is allowed. */
   readonly mayFlush: boolean;
   /**
-   * Applies to a transaction of only reads and plain writes whose keys share no key group. It runs atomically (`all`), as separate commands
-   * (`batch`), or not at all (`one-key`).
+   * How to handle a transaction that has only reads and plain writes, if its keys are not in one key group. It runs atomically (`all`),
+   * runs as separate commands (`batch`), or is rejected (`one-key`).
    */
   readonly transactions: 'all' | 'batch' | 'one-key';
   /** All nodes of the cluster, for clients in cluster mode. */
   readonly members: readonly ClusterMember[];
   readonly clusterClients: ClusterClients;
   readonly sentinel: Sentinel;
-  /** The address from which clients on this container's host appear to connect; undefined outside a container. */
+  /** If the node runs in a container, the source address of connections from the host machine; otherwise undefined. */
   readonly machineHost: string | undefined;
-  /** Whether commands may have spans. */
+  /** Whether tracing is enabled. */
   readonly isTraced: boolean;
   readonly random: Random;
   readonly observer: Observer;
@@ -74,7 +77,7 @@ export interface ServerView extends Store, KeyFollowers {
   readonly scanPlaces: ScanPlaces;
   readonly keySample: KeySample;
   readonly waitingClients: {
-    /** Blocks the client. Resolves to its reply once one of the keys has data for it, or its timeout expires. */
+    /** Blocks the client. Resolves to the reply once one of the keys has data for the client, or the timeout expires. */
     take(session: Session, want: Want): Promise<Reply>;
   };
   readonly memory: RequestMemory;
@@ -84,32 +87,32 @@ export interface ServerView extends Store, KeyFollowers {
   readonly clientsOfNodes: ClientsOfNodes;
 }
 
-/** The commands of a connection since `MULTI` (`transactions/transaction.ts`). */
+/** The commands that a connection has queued since `MULTI` (`transactions/transaction.ts`). */
 export interface OpenTransaction {
   readonly calls: readonly { readonly words: readonly Buffer[] }[];
   readonly bytes: number;
   /** Set if a command was refused while it was being queued. `EXEC` then runs none of the commands. */
   isBroken: boolean;
-  /** Queues a command for `EXEC`. The total size of the queued commands is limited like a single request. */
+  /** Queues a command for `EXEC`. The queued commands together have the same size limit as a single request. */
   add(
     call: { readonly words: readonly Buffer[] },
     size: { readonly bytes: number; readonly bytesMax: number },
   ): Reply;
-  /** Whether another region runs the commands. */
+  /** Whether the commands must be forwarded to another region. */
   isForHome(session: Session): boolean;
-  /** Runs the commands. Throws `CommandError` if none of them may run. */
+  /** Runs the queued commands. Throws `CommandError` if the whole transaction is rejected. */
   runNoted(session: Session, watched?: readonly WatchedKey[]): Promise<Reply>;
 }
 
-/** A key that must not change until `EXEC`, and its version; undefined for a key that was missing. */
+/** A key that must not change before `EXEC`. `dot` is its version id at the time of `WATCH`, or undefined if the key was missing. */
 export interface WatchedKey {
   readonly key: Buffer;
   readonly dot: Dot | undefined;
 }
 
-/** A client's blocking wait for a key (`blocking/blocked-clients.ts`). */
+/** A handle on a client that is blocked on a key (`blocking/blocked-clients.ts`). */
 export interface SessionWaiter {
-  /** Unblocks the client with this reply, unless a pop for the client is in flight. */
+  /** Unblocks the client with this reply. If a pop for the client is in flight, the reply is used only if that pop finds nothing. */
   end(reply: Reply): void;
   /** Called when the client has disconnected. */
   leave(): void;
@@ -121,10 +124,10 @@ export interface SessionWaiter {
 export interface ServerFigures {
   connectionsReceived: number;
   commandsProcessed: number;
-  /** Bytes from and to all clients. */
+  /** Total bytes received from and sent to all clients. */
   inputBytes: number;
   outputBytes: number;
-  /** Keys that reads found or missed. */
+  /** The number of reads that found their key, and the number that did not. */
   hits: number;
   misses: number;
   /** Bytes of received requests that have no reply yet. */
@@ -138,10 +141,10 @@ export interface ServerFigures {
 export interface SessionOptions {
   readonly id: number;
   readonly server: ServerView;
-  /** `host:port` of the client, and of the local end. */
+  /** The remote and local `host:port` of the connection. */
   readonly address: string;
   readonly localAddress: string;
-  /** The client is in another region: its requests are never forwarded again. */
+  /** Whether the session runs requests that were forwarded from another region. Such requests are never forwarded again. */
   readonly isFarAway?: boolean;
 }
 
@@ -159,32 +162,35 @@ export class Session implements WaitingClient {
   name = '';
   libraryName = '';
   libraryVersion = '';
-  /** The commands since `MULTI`; undefined outside a transaction. */
+  /** The commands queued since `MULTI`; undefined outside a transaction. */
   transaction: OpenTransaction | undefined = undefined;
-  /** The keys that `WATCH` named, or the error that refused `WATCH`. After an error, the next `EXEC` is refused too. */
+  /** The watched keys or, if `WATCH` failed, its error. After such an error, the next `EXEC` fails too. */
   watched: readonly WatchedKey[] | CommandError | undefined = undefined;
-  /** Set by `CLIENT REPLY`: which commands get no reply. `for-this` refers to the command that started last. */
+  /** Which replies `CLIENT REPLY` suppresses. `for-this` refers to the most recently started command. */
   silence: 'for-all' | 'for-next' | 'for-this' | undefined = undefined;
   readonly subscriptions: SessionSubscriptions;
-  /** Set while the client is blocked on a key. */
+  /** The client's blocking wait; undefined unless the client is blocked on a key. */
   waiter: SessionWaiter | undefined = undefined;
-  /** Sends a push, after the replies to all requests so far. Set by the connection. */
+  /** Sends a push message, after the replies to all earlier requests. The connection installs this function. */
   push: (reply: Reply) => void = () => {};
-  /** Closes the connection at once. Set by the connection. */
+  /** Closes the connection immediately. The connection installs this function. */
   hangUp: (reason: string) => void = () => {};
   /** If set, the connection closes after replying to the current command and all earlier ones. */
   closing = false;
-  /** The client has closed its side: queued requests need not start. */
+  /** Whether the client has closed its side of the connection. If so, its queued requests may be skipped. */
   isGone = false;
   /**
-   * How many stalls (periods in which this process was frozen) are known to have ended before the client sent its latest input. Set by the
-   * connection.
+   * The number of stalls (periods in which this process was frozen) that are known to have ended before the client sent its latest input.
+   * The connection keeps it up to date.
    */
   sentAfterStalls: number | undefined = undefined;
   readonly isFarAway: boolean;
-  /** The versions that a client of another region has written, by stored key; undefined for a local client. */
+  /** For a client of another region, the id of the version that it wrote to each stored key. Undefined for a local client. */
   readonly changed: Map<string, Dot> | undefined;
-  /** Set by `READWRITE`: reads also go to the home region of their keys (the region that executes their writes). */
+  /**
+   * Whether reads, like writes, are forwarded to the home region of their keys (the region that executes their writes). `READWRITE` enables
+   * it.
+   */
   readsHome = false;
   lastCommand = '';
   lastCommandAtMs: number;
@@ -210,23 +216,26 @@ export class Session implements WaitingClient {
     return this.address.replace(/:\d+$/, '');
   }
 
-  /** A label for people: the client's name, user, library or address. */
+  /** A display name for the client: its name, user, library or address, whichever is set first. */
   get label(): string {
     const user = this.user?.isForStrangers === false ? this.user.name : '';
     return this.name || user || this.libraryName || this.address;
   }
 
-  /** The name by which nodes identify a client across connections: its host and its library. */
+  /** Identifies a client application across connections and nodes, by its host and its library. */
   get clientName(): string {
     return `${this.host} ${this.libraryName} ${this.libraryVersion}`;
   }
 
-  /** Whether the client subscribes or monitors, and so is expected to send nothing. */
+  /** Whether the client is a subscriber or runs `MONITOR`, and is therefore expected to stay silent. */
   get isListening(): boolean {
     return this.subscriptions.total > 0 || this.server.monitors.has(this);
   }
 
-  /** Whether only subscription commands are accepted: a RESP2 subscriber could not distinguish other replies from pub/sub messages. */
+  /**
+   * Whether only subscription commands are accepted. This is the case for a RESP2 subscriber, which could not distinguish other replies
+   * from pub/sub messages.
+   */
   get isListeningOnly(): boolean {
     return this.protocol === 2 && this.subscriptions.total > 0;
   }
@@ -236,7 +245,7 @@ export class Session implements WaitingClient {
     return currentSpan();
   }
 
-  /** The current entry of this connection's user in `users`; undefined if the user is unknown. */
+  /** Looks up this connection's user in the current `users`; undefined if the user is unknown. */
   userOf(users: Users): User | undefined {
     return this.user === undefined ? users.anonymous : users.presentOf(this.user);
   }
@@ -248,12 +257,12 @@ export class Session implements WaitingClient {
     return users === undefined || (user !== undefined && right(user));
   }
 
-  /** Whether the client has a permission that involves no key. */
+  /** Whether the client has a permission that is not tied to a key. */
   may(permission: Permission): boolean {
     return this.has((user) => isAllowed(user, permission, []));
   }
 
-  /** Whether the client may read a key, and so may see it in a listing. */
+  /** Whether the client may read a key. Listings show only keys that the client may read. */
   mayRead(key: Uint8Array): boolean {
     return this.has((user) => user.mayRead(this.storedKeyOf(key)));
   }
@@ -268,12 +277,12 @@ export class Session implements WaitingClient {
     return this.has((user) => user.mayReadAll);
   }
 
-  /** Whether a key may have siblings, which rules out commands that depend on its value. */
+  /** Whether a key may have siblings. Commands that depend on the current value are not allowed on such a key. */
   keepsSiblings(key: Uint8Array): boolean {
     return this.node.siblings.keys.has(keyBytes(this.storedKeyOf(key)));
   }
 
-  /** Whether commands on these keys can run as one atomic operation. Keys that keep siblings can't. */
+  /** Whether commands on these keys can run as one atomic operation. False if any key may have siblings. */
   areTogether(keys: readonly Buffer[]): boolean {
     const [first, ...others] = keys.map((key) => this.storedKeyOf(key));
     if (first === undefined || keys.some((key) => this.keepsSiblings(key))) return false;
@@ -300,8 +309,8 @@ export class Session implements WaitingClient {
   }
 
   /**
-   * Returns and resets the smallest number of replicas that acknowledged any write since the last call. Without new writes, repeats the
-   * previous result. Undefined before the first write.
+   * Returns the smallest number of replicas that acknowledged any write since the last call, and starts a new count. If there were no
+   * writes since then, returns the previous result. Undefined before the first write.
    */
   takeFewestHolders(): number | undefined {
     this.#lastAnswered = this.#fewestHolders ?? this.#lastAnswered;
@@ -309,7 +318,7 @@ export class Session implements WaitingClient {
     return this.#lastAnswered;
   }
 
-  /** The client has closed its side. */
+  /** Called when the client has closed its side of the connection. */
   leave(): void {
     this.isGone = true;
     this.waiter?.leave();
@@ -321,7 +330,7 @@ export class Session implements WaitingClient {
     else if (kind === 'missing') this.server.figures.misses++;
   }
 
-  /** Whether the reply to the command that starts now is suppressed. */
+  /** Advances the `CLIENT REPLY` state at the start of a command, and returns whether that command's reply is suppressed. */
   beginSilently(): boolean {
     const { silence } = this;
     if (silence === 'for-next') this.silence = 'for-this';

@@ -6,8 +6,8 @@ import { limits } from '../../core/limits.ts';
 const { redisKeysAtOnceMax } = clientLimits;
 
 /**
- * The size of the next batch of keys, after `done` keys have returned `bytes` in total. All values of a batch are in memory at once, so
- * batches are smaller if values are large.
+ * Returns the size of the next batch of keys, given that the first `done` keys returned `bytes` in total. A batch holds all its values in
+ * memory, so batches are smaller if values are large.
  */
 export function keysAtOnce(done: number, bytes: number): number {
   const areShort = done > 0 && bytes <= done * limits.sampledReplyBytesMax;
@@ -15,8 +15,8 @@ export function keysAtOnce(done: number, bytes: number): number {
 }
 
 /**
- * Runs the operation for each item; resolves to the results in order, or rejects with the first failure. `countOf` returns the size of the
- * next batch, given the number of finished items; 0 stops the work.
+ * Runs the operation for each item, in concurrent batches. Resolves to the results in order, or rejects with the first failure. `countOf`
+ * receives the number of finished items and returns the size of the next batch, or 0 to stop.
  */
 export async function forEachKey<Item, Result>(
   items: readonly Item[],
@@ -35,7 +35,7 @@ export async function forEachKey<Item, Result>(
   }
 }
 
-/** The words without duplicates. */
+/** Removes duplicate arguments. */
 export function distinct(words: readonly Buffer[]): Buffer[] {
   return [...new Map(words.map((word) => [word.toString('latin1'), word])).values()];
 }

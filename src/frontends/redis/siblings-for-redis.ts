@@ -1,9 +1,9 @@
 /**
  * Lets Redis commands, which expect one value per key, work on keys that keep siblings (concurrent versions, as in Dynamo).
  *
- * The nodes file sets a policy for each key prefix. Under `refuse`, a read of several siblings fails, and a write becomes a new sibling,
- * since its client has not merged the existing values. Under `newest`, a read returns the newest sibling, and a write replaces the siblings
- * that this node reads. Requests for all other keys go straight to the node.
+ * nodes.json sets a policy for each key prefix. Under `refuse`, a read fails if the key has several siblings, and a write adds a new
+ * sibling, since its client has not merged the existing values. Under `newest`, a read returns the newest sibling, and a write first reads
+ * the siblings and then replaces them. Requests for all other keys go straight to the node.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -24,7 +24,7 @@ import type { SiblingsApi } from '../../replica/siblings/siblings-api.ts';
 export class SingleValues implements ClientRequests {
   readonly #node: NodeApi;
   readonly #siblings: SiblingsApi;
-  /** For each key under `newest`, the last write in flight. */
+  /** The most recent write in flight for each key with the `newest` policy. */
   readonly #queues = new Map<string, Promise<unknown>>();
 
   constructor(node: NodeApi) {
@@ -70,15 +70,15 @@ export class SingleValues implements ClientRequests {
     const outcome = await this.#siblings.read(request);
     if (outcome.kind === 'missing') return { ...outcome, digest: undefined };
     if (outcome.kind === 'unavailable') return outcome;
-    // A large collection was written before siblings were enabled for the key, so it is the key's only value.
+    // A large collection can only have been written before siblings were enabled for the key, so it is the key's only value.
     if (outcome.isLong) return await this.#node.get(request);
     const { siblings, answered, required } = outcome;
     const newest = siblings.at(-1);
     if (newest === undefined) return { kind: 'missing', digest: undefined, answered, required };
     if (siblings.length > 1 && redis === 'refuse') {
       const message =
-        `this key has ${siblings.length} values: GET /kv/<key> over HTTP shows them, and a PUT with the ` +
-        'X-Causal-Context of that answer replaces them by one';
+        `this key has ${siblings.length} values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the ` +
+        'X-Causal-Context header of that response';
       return { kind: 'unavailable', code: 'SIBLINGS', message, answered, required };
     }
     return { kind: 'found', version: { ...newest, tombstone: false, checksum: 0 }, answered, required };
@@ -91,13 +91,13 @@ export class SingleValues implements ClientRequests {
     return redis === 'refuse' ? this.#siblings.write(request) : this.#replace(request);
   }
 
-  /** Serializes the writes of a key, so that pipelined writes replace each other in order. */
+  /** Reads a key's siblings and replaces them. Writes of one key are serialised, so that pipelined writes replace each other in order. */
   async #replace(write: Parameters<SiblingsApi['write']>[0]): Promise<WriteOutcome> {
     const name = keyText(keyBytes(write.key));
     const replace = async (): Promise<WriteOutcome> => {
       const { value: _, ...read } = write;
       const held = await this.#siblings.read(read);
-      // Without a quorum for the read, the write becomes a sibling, and is still the newest.
+      // If the read finds no quorum, write without a causal context. That adds a sibling, but it is the newest, so reads return it.
       return await this.#siblings.write(held.kind === 'found' ? { ...write, context: held.context } : write);
     };
     const written = (this.#queues.get(name) ?? Promise.resolve()).then(replace, replace);
@@ -110,7 +110,7 @@ export class SingleValues implements ClientRequests {
   }
 }
 
-/** A request without its dots (version ids): the id of one version says nothing about that version's siblings. */
+/** A request without the options that refer to a dot (version id). One dot is not enough to describe a key with several siblings. */
 type WithoutDots = Omit<KeyRequest, 'context' | 'writtenAs' | 'onStamped'>;
 
 function requestOf(request: ReadRequest | WriteRequest): WithoutDots {

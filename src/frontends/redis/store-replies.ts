@@ -2,7 +2,7 @@
  * Converts outcomes of the store to Redis replies. A timed-out write is never reported as failed.
  *
  * The first word of an error is its code:
- * - `UNKNOWN`: the write may have been applied, or may still be.
+ * - `UNKNOWN`: the write may have been applied, or may be applied later.
  * - `NOQUORUM`: too few replicas replied to a read.
  * - `TRYAGAIN`: nothing was done, because too few nodes are available or an atomic update found no quorum.
  * - `BUSY`: nothing was done; retry later.
@@ -25,7 +25,7 @@ import {
   type Reply,
 } from './reply.ts';
 
-/** Error codes of the store that are translated for Redis clients. */
+/** Maps error codes of the store to the codes that Redis clients see. */
 const words: Partial<Readonly<Record<ErrorCode, string>>> = {
   OVERLOADED: 'BUSY',
   QUORUM_NOT_MET: 'NOQUORUM',
@@ -50,7 +50,7 @@ export function errorTextOf(code: ErrorCode, message: string): string {
   return `${words[code] ?? code} ${message}`;
 }
 
-/** The value, null, or an error. A value that is not a string gives `WRONGTYPE`. */
+/** Converts a read outcome to the value, null, or an error. A value that is not a string causes `WRONGTYPE`. */
 export function replyOfRead(outcome: ReadOutcome): Reply {
   switch (outcome.kind) {
     case 'found':
@@ -62,7 +62,7 @@ export function replyOfRead(outcome: ReadOutcome): Reply {
   }
 }
 
-/** Whether a read found a string. A value without a content type is always a string, which is cheap to check. */
+/** Whether a read found a string. As a fast path, a value without a content type is always a string. */
 function isString(found: Extract<ReadOutcome, { readonly kind: 'found' }>): boolean {
   if (found.record !== undefined && !hasContentType(found.record)) return true;
   return kindOf(found.version) === 'string';
@@ -75,7 +75,7 @@ export function replyOfWrite(outcome: WriteOutcome): Reply {
 /** Codes that an atomic update reports as `TRYAGAIN`, which some cluster-mode clients retry automatically. */
 const mendedByRetry: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
 
-/** The error for work that was refused, or whose outcome is unknown. */
+/** The error reply for a request that was rejected, or whose outcome is unknown. */
 export function replyOfFailure(outcome: Failure, way: Way): ErrorReply {
   if (outcome.kind === 'repeated')
     throw new Error('unexpected outcome "repeated": Redis requests carry no retry ids');
@@ -97,7 +97,7 @@ export function replyOfThrown(error: unknown): ErrorReply {
   return errorReply(errorTextOf(errorCodeOf(error), errorMessageOf(error)));
 }
 
-/** The reply for an error that a write threw. The write had already reached the node, so its outcome is unknown. */
+/** The reply for an exception during a write. The write had already been submitted to the store, so its outcome is unknown. */
 export function replyOfThrownWrite(error: unknown): Reply {
   return errorReply(`UNKNOWN outcome unknown: ${errorMessageOf(error)}`);
 }

@@ -8,7 +8,7 @@ import type { Command, CommandHandler, KeyHandler } from './command.ts';
 import { arityOfCall, defineCommand, type Traits } from './define-command.ts';
 import { arrayReply, CommandError, simpleReply, type Reply } from './reply.ts';
 
-/** The handlers of subcommands, by lower-case name. A subcommand that is not in the syntax string takes any number of arguments. */
+/** The handlers of subcommands, by lower-case name. A subcommand that is not in the syntax string accepts any number of arguments. */
 export type Subcommands<Context, Result> = Readonly<
   Record<string, (context: Context, words: Words) => Result>
 >;
@@ -16,7 +16,10 @@ export type Subcommands<Context, Result> = Readonly<
 /** The handler of a command with subcommands. */
 export interface SubcommandsBody<Context, Result> {
   (context: Context, words: Words): Result | Reply;
-  /** For `Command.checkSubcommand`. As in Redis, an invalid subcommand is refused before it is queued, which aborts an open transaction. */
+  /**
+   * Validates the subcommand and its arity, for `Command.checkSubcommand`. As in Redis, an invalid subcommand is rejected before it is
+   * queued, which aborts an open transaction.
+   */
   readonly check: (words: Words) => void;
 }
 
@@ -28,7 +31,7 @@ export function bySubcommand<Context, Result>(
   const [command = ''] = call.split(' ', 1);
   const counts = countsOf(call);
   const check = (words: Words): void => {
-    // `COMMAND` runs without a subcommand too.
+    // `COMMAND` is also valid without a subcommand.
     if (words.length < 2) return;
     const name = optionOf(words[1]);
     if (name !== 'help' && !Object.hasOwn(subcommands, name)) throw unknownSubcommand(words);
@@ -58,7 +61,7 @@ export function defineSubcommands(
   return defineCommand(call, traits, summary, { run, checkSubcommand: run.check });
 }
 
-/** A command with a subcommand before its key, such as `OBJECT` and `XGROUP`. */
+/** Defines a command whose subcommand precedes its key, such as `OBJECT` or `XGROUP`. */
 export function defineSubcommandsOnKey(
   call: string,
   traits: Traits,
@@ -71,8 +74,8 @@ export function defineSubcommandsOnKey(
 }
 
 /**
- * The minimum and maximum word count of each subcommand. A subcommand with optional arguments has no maximum, unless only its last word is
- * optional.
+ * The minimum and maximum number of arguments of each subcommand, counting the command and subcommand names. A subcommand with optional
+ * arguments has no maximum, unless the last argument is the only optional one.
  */
 function countsOf(call: string): ReadonlyMap<string, { readonly least: number; readonly most: number }> {
   const counts = new Map([['help', { least: 2, most: 2 }]]);
@@ -99,7 +102,7 @@ function unknownSubcommand(words: Words): CommandError {
   return subcommandError('unknown subcommand', words);
 }
 
-/** The error of Redis for a subcommand with invalid arguments. */
+/** Redis' error for a subcommand with invalid arguments. */
 export function wrongSubcommand(words: Words): CommandError {
   return subcommandError('unknown subcommand or wrong number of arguments for', words);
 }

@@ -1,17 +1,20 @@
 /**
- * How often each command was sent, how long it took and how often it failed, for `INFO commandstats` and `errorstats`.
- * Commands within a transaction or script are part of `EXEC` or `EVAL`.
+ * How often each command was sent, how long it took and how often it failed, for `INFO commandstats` and `errorstats`. Commands within a
+ * transaction or script are counted as part of `EXEC` or `EVAL`.
  */
 
 import type { Reply } from '../reply.ts';
 
-/** Scripts can invent error codes, so their number is limited. Further codes are not counted separately. */
+/**
+ * The maximum number of distinct error codes to track, since scripts can return arbitrary codes. Errors with further codes are counted only
+ * in the total.
+ */
 const errorKindsMax = 128;
 
 interface Counts {
   calls: number;
   micros: number;
-  /** Calls that were refused before they began. */
+  /** The number of calls that were rejected before they started. */
   rejected: number;
   failed: number;
 }
@@ -23,7 +26,7 @@ export class CommandFigures {
   readonly #byError = new Map<string, number>();
   #errorsTotal = 0;
 
-  /** `tookMs` is undefined for a command that was refused before it began. */
+  /** Records one call. `tookMs` is undefined if the call was rejected before it started. */
   note(command: string, reply: Reply, tookMs: number | undefined): void {
     let counts = this.#byCommand.get(command);
     if (counts === undefined) {

@@ -1,8 +1,8 @@
 /**
  * The text of `INFO`: this node's statistics, with the sections and field names of Redis where they apply.
  *
- * No value is invented. A Redis field that this store lacks is omitted, unless zero is the true value, as for rejected connections.
- * Exporters and clients read many of these fields by name.
+ * A Redis field with no equivalent in this store is omitted, not faked. The exception is a field for which zero is accurate, such as
+ * `rejected_connections`. Exporters and clients read many of these fields by name.
  */
 
 import { createHash } from 'node:crypto';
@@ -12,14 +12,14 @@ import type { Session } from '../session.ts';
 import { memoryStatusOf, type MemoryStatus } from './memory-settings.ts';
 
 /**
- * The version of Redis that this frontend follows, as `HELLO` and `INFO` report it: clients choose
- * their commands by it. `INFO` also shows the version of this package.
+ * The Redis version that `HELLO` and `INFO` report. Clients use it to decide which commands they can send. `INFO` also shows the version of
+ * this package.
  */
 export const redisVersion = '7.4.0';
 
 type Section = readonly (readonly [string, string | number])[];
 
-/** The requested sections, or all of them; unknown names are ignored. */
+/** Renders the requested sections, or the default sections if none is requested. Unknown section names are ignored. */
 export async function infoText(session: Session, wanted: readonly string[]): Promise<string> {
   const isWanted = (name: string): boolean => {
     // As in Redis, `commandstats` must be requested explicitly, and `all` omits `modules`.
@@ -46,16 +46,16 @@ export function isInClusterMode(session: Session): boolean {
 }
 
 /**
- * The key counts of each database. Counting lists all keys, so only `INFO keyspace` does it. It falls back to an estimate if there are too
- * many keys, or no quorum.
+ * The key counts of each database. An exact count has to list all keys, so it is used only for an explicit `INFO keyspace`. Even then, an
+ * estimate is returned if there are too many keys or there is no quorum.
  */
 async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promise<Section> {
   const counted = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
-  // A user learns nothing about keys that it may not read.
+  // Count only the keys that the user may read.
   const isShown = (stored: Uint8Array): boolean => session.has((user) => user.mayRead(stored));
   const living =
     counted ??
-    // `INFO` must answer while the store can't be read.
+    // `INFO` must reply even if the store can't be read.
     (await session.server.keySample
       .estimate(isInClusterMode(session) ? 'share' : 'cluster', isShown)
       .catch(() => []));
@@ -67,7 +67,7 @@ async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promi
         ([index, { keys, expires, ttlMs }]) =>
           [`db${index}`, `keys=${Math.round(keys)},expires=${Math.round(expires)},avg_ttl=${ttlMs}`] as const,
       ),
-    // Keys on this node alone, including deleted ones while their tombstones are kept.
+    // The number of keys stored on this node, including deleted keys whose tombstones still exist.
     ...(session.mayReadAll ? [['keys_on_this_node', session.node.storage().keys] as const] : []),
   ];
 }
@@ -113,7 +113,7 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
     ],
     Memory: memory(cached),
     Persistence: [
-      // Clients check these before they send anything.
+      // Clients check these fields before they send any other command.
       ['loading', 0],
       ['rdb_changes_since_last_save', 0],
       ['rdb_bgsave_in_progress', 0],
@@ -137,7 +137,7 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
       ['instantaneous_input_kbps', (rates.inputBytes / 1_024).toFixed(2)],
       ['instantaneous_output_kbps', (rates.outputBytes / 1_024).toFixed(2)],
       ['rejected_connections', 0],
-      // Expired keys are counted once the node purges them, which takes minutes.
+      // An expired key is counted only when the node purges it, which may be minutes after it expired.
       ['expired_keys', storage.expiredKeys ?? 0],
       ['evicted_keys', cached.goneKeys],
       ['keyspace_hits', figures.hits],
@@ -166,7 +166,7 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
   };
 }
 
-/** When this node last wrote its index, in Unix seconds. */
+/** The time at which this node last saved its index to disk, in Unix seconds. */
 export function lastSaveOf(
   { lastSnapshotWallMs }: { readonly lastSnapshotWallMs?: number | undefined },
   { startedAtMs }: { readonly startedAtMs: number },
@@ -175,8 +175,8 @@ export function lastSaveOf(
 }
 
 /**
- * The memory of the process. If the whole keyspace is a cache, `used_memory` is the used part of the cache's size, since clients compare it
- * with `maxmemory`.
+ * The `Memory` section. `used_memory` is normally the memory of the process. If the whole keyspace is a cache, it is the size of the cached
+ * data instead, because clients compare it with `maxmemory`.
  */
 function memory({ all, caches, policy }: MemoryStatus): Section {
   const { rss, heapUsed, external } = process.memoryUsage();
@@ -208,7 +208,7 @@ function human(bytes: number): string {
   return `${(bytes / { K: 2 ** 10, M: 2 ** 20, G: 2 ** 30 }[unit]).toFixed(2)}${unit}`;
 }
 
-/** In seconds. The node has no child processes. */
+/** The `CPU` section, in seconds. The `children` fields are zero, because the node has no child processes. */
 function processorTime(): Section {
   const { system, user } = process.cpuUsage();
   return [

@@ -2,8 +2,8 @@
  * Estimates the number of keys for `INFO`, which clients send as they connect. The cost is independent of the number of keys, and no peer
  * is queried.
  *
- * The store knows how many records it holds. Its first records in token order are a random sample, which gives the fractions of keys that
- * are in each database, are deleted, or have an expiry.
+ * The store knows how many records it holds. Tokens are key hashes, so the first records in token order are a random sample. The sample
+ * shows what fraction of the keys is in each database, is deleted, or has an expiry.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -11,16 +11,18 @@ import type { KeyEntry } from '../../../replica/requests/request-outcomes.ts';
 import type { Store } from '../../execute-operation.ts';
 import { livingIn, type LivingKeys } from '../keys/living-keys.ts';
 
-/** Each record takes one small read. */
+/** The number of records in a sample. Each record costs one small read. */
 const sampleRecords = 64;
-/** The fractions change slowly, so the sample of a larger store is reused for this long. */
+/** How long a sample is reused, since the fractions change slowly. A sample that covers the whole store is never reused. */
 const reusedMs = 1_000;
-/** A larger key group is treated as an outlier: its keys beyond this number are counted once, not extrapolated. */
+/**
+ * The maximum number of keys per key group to extrapolate from. A larger group is an outlier, so its remaining keys are counted only once.
+ */
 const typicalGroupKeysMax = 100;
 
 interface Sample {
   readonly entries: readonly KeyEntry[];
-  /** The node holds no other records. */
+  /** Whether the sample contains every record on this node. */
   readonly isWhole: boolean;
 }
 
@@ -33,8 +35,8 @@ export class KeySample {
   }
 
   /**
-   * The number of keys in each database that pass `isShown`: in the whole cluster, or in this node's share for cluster-mode clients. The
-   * result is exact if the sample covers the whole store and every node holds all keys.
+   * Estimates the number of keys in each database, counting only keys that pass `isShown`. `of` selects the whole cluster, or this node's
+   * share of it, for cluster-mode clients. The result is exact if the sample covers the whole store and every node holds all keys.
    */
   async estimate(
     of: 'cluster' | 'share',
@@ -73,7 +75,10 @@ export class KeySample {
     return sample;
   }
 
-  /** If the entry is the record of a key group (several keys stored as one record), adds the number of keys in the group. */
+  /**
+   * Sets `keysOfGroup` on an entry. For a key group (several keys stored as one record), it is the number of keys in the group; otherwise
+   * 1.
+   */
   async #withGroupKeys(entry: KeyEntry): Promise<KeyEntry> {
     const { node } = this.#store;
     const group = node.groupOf(entry.key);

@@ -1,8 +1,9 @@
 /**
- * `maxmemory` and `maxmemory-policy`. They make the whole keyspace a cache, whose size applies to the whole cluster, not to a single server
- * (docs/reference/configuration.md#caches). By default a full Redis refuses writes, but this store
- * can only evict keys. So a size without an eviction
- * policy is refused: the user might not expect to lose keys.
+ * The `maxmemory` and `maxmemory-policy` settings, which turn the whole keyspace into a cache. The size limit applies to the whole cluster,
+ * not to a single server (docs/reference/configuration.md#caches).
+ *
+ * By default, Redis rejects writes when it is full, whereas this store can only evict keys. Setting a size without an eviction policy is
+ * therefore an error, because the user might not expect to lose keys.
  */
 
 import type { CacheStatus, CachesStatus } from '../../../replica/caches/caches-api.ts';
@@ -17,7 +18,7 @@ export function isMemorySetting(name: string): name is MemorySetting {
 
 const [evicts, keeps] = ['allkeys-lru', 'noeviction'] as const;
 
-/** The eviction policy that clients last set on each node. It is remembered here because they may set it before they set a size. */
+/** The eviction policy that a client last set on each node. It is stored here because a client may set the policy before it sets a size. */
 const wantedPolicies = new WeakMap<NodeApi, string>();
 
 export interface MemoryStatus {
@@ -44,7 +45,7 @@ export async function setMemory(
   if (policy !== evicts && policy !== keeps) {
     throw refusal(
       'maxmemory-policy',
-      `it can be ${evicts} or ${keeps}: the least recently used keys are evicted first, with or without a TTL`,
+      `the policy must be ${evicts} or ${keeps}. Eviction always removes the least recently used keys, with or without a TTL`,
     );
   }
   const size = wanted.maxmemory;
@@ -52,15 +53,16 @@ export async function setMemory(
   if (bytes === undefined) throw refusal('maxmemory', 'argument must be a memory value');
   if (bytes > 0 && policy === keeps && size !== undefined) {
     const command = `"CONFIG SET maxmemory-policy ${evicts}" or "mini-dynamo settings --caches =${size}"`;
-    throw refusal('maxmemory', `a full store would have to evict keys. Allow that first with ${command}`);
+    throw refusal('maxmemory', `a memory limit requires an eviction policy. Enable eviction with ${command}`);
   }
   const isFull = bytes > 0 && policy === evicts;
   if (isFull !== (all !== undefined) || (isFull && bytes !== all?.bytes)) {
     const trimmer = node.caches;
-    if (trimmer === undefined) throw refusal('maxmemory', 'this node keeps no caches');
-    // A cache of all keys must be the only cache. Other caches stay in the list, so that the resulting error can name them.
+    if (trimmer === undefined) throw refusal('maxmemory', 'this node does not support caches');
+    // A cache that covers all keys must be the only cache. Keep any other caches in the list, so that `set` fails with an error that names
+    // them.
     const next = isFull ? [{ prefix: '', bytes }, ...caches.filter(({ prefix }) => prefix !== '')] : [];
-    // As in Redis, a small size needs no confirmation.
+    // As in Redis, do not ask for confirmation, even if the new size would evict nearly all keys.
     await trimmer.set(next, { isConfirmed: true }).catch((error: unknown) => {
       throw refusal('maxmemory', error instanceof Error ? error.message : String(error));
     });

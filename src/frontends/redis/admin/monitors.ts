@@ -1,4 +1,4 @@
-/** `MONITOR`: the connections that see each command that Redis clients send to this node. */
+/** `MONITOR`: streams every command that Redis clients send to this node to the monitoring connections. */
 
 import { simpleReply, type Reply } from '../reply.ts';
 import type { Users, User } from '../../access/users.ts';
@@ -22,7 +22,7 @@ export interface WatchedServer {
   readonly access: { readonly users: Users | undefined };
 }
 
-/** A connection that sends commands, or `lua` for a script. */
+/** The source of a command: a client connection, or a script, whose `address` is `lua`. */
 interface Sender {
   readonly server: WatchedServer;
   readonly address: string;
@@ -35,20 +35,20 @@ interface Watcher {
 }
 
 export class Monitors extends Set<Watcher> {
-  /** Shows a command to all monitors. */
+  /** Sends a command to all monitoring connections. */
   tell({ server, address }: Sender, call: string): void {
     const seconds = (server.wallNow() / 1_000).toFixed(6);
     const text = `${seconds} [${server.database.index} ${address}] ${call}`;
     const { users } = server.access;
     for (const session of this) {
-      // The monitor's user may have lost the permission.
+      // The user may have lost the admin permission since running `MONITOR`.
       if (users !== undefined && session.userOf(users)?.isAdmin !== true) session.hangUp('not_allowed');
       else session.push(simpleReply(text));
     }
   }
 }
 
-/** The words of a command as they are shown, without passwords. */
+/** Formats a command and its arguments for `MONITOR` output, with passwords redacted. */
 export function callText(call: ShownCall): string {
   return shownWordsOf(call, shown).map(quoted).join(' ');
 }

@@ -6,7 +6,7 @@ interface Totals {
   readonly outputBytes: number;
 }
 
-/** As in Redis: sixteen samples, 100 ms apart. */
+/** The sampling interval. As in Redis, rates are computed from 16 samples, 100 ms apart. */
 export const lookEveryMs = 100;
 const windowMs = 16 * lookEveryMs;
 
@@ -15,7 +15,7 @@ export class RecentRates {
   /** The time of the last sample, in wall-clock milliseconds. */
   notedAtMs = -Infinity;
 
-  /** Takes a sample. Called once the last sample is `lookEveryMs` old. */
+  /** Records a sample. Call it when the previous sample is at least `lookEveryMs` old. */
   note(atMs: number, { commandsProcessed, inputBytes, outputBytes }: Totals): void {
     this.notedAtMs = atMs;
     this.#looks.push({ atMs, commandsProcessed, inputBytes, outputBytes });

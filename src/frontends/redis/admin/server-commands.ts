@@ -1,8 +1,9 @@
 /**
- * Commands about the server: `INFO`, `CONFIG GET`, `TIME`, `WAIT`.
+ * Server commands, such as `INFO`, `CONFIG`, `TIME` and `WAIT`.
  *
- * `WAIT` and `WAITAOF` never block: a write is acknowledged once it is durable on W replicas, and the other replicas receive it anyway.
- * They immediately return the number of copies, besides the first, that this connection's writes had when they were acknowledged.
+ * `WAIT` and `WAITAOF` never block, because a write is acknowledged only once it is durable on W replicas, and the other replicas receive
+ * it anyway. They report how many replicas had stored this connection's writes when the writes were acknowledged. One replica plays the
+ * role of the Redis master, and is not included in the replica count.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -43,7 +44,7 @@ const noStats = {
 } satisfies Partial<ServerFigures>;
 const nothing = (): Reply => arrayReply([]);
 const unknownFlag = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
-const inNodesFile = 'other settings are in the nodes file, and are read when a node starts';
+const inNodesFile = 'edit nodes.json and restart the node to change its configuration';
 const config = bySubcommand(`config ${configSyntax}`, {
   get: settings,
   set: configure,
@@ -67,8 +68,8 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     `config ${configSyntax}`,
     'server admin loading stale 2.0.0 needs:admin needs:monitor=get secret',
-    'Reads or sets the settings that have a Redis name. SET applies keyspace events and the memory limit to all ' +
-      'nodes, and slow log settings to this node until it restarts. ' +
+    'Reads or changes the Redis-compatible settings. Keyspace event and memory settings apply to all nodes. ' +
+      'Slow log settings apply only to this node, until it restarts. ' +
       'RESETSTAT resets the statistics of INFO.',
     {
       changesShared: (words) =>
@@ -86,7 +87,7 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     'lastsave',
     'server fast loading stale 1.0.0 @dangerous @admin nondeterministic_output needs:user',
-    'Returns the Unix time in seconds at which this node last wrote its index. Values are already on disk when they are acknowledged.',
+    'Returns the Unix time in seconds at which this node last saved its index. Writes are on disk as soon as they are acknowledged.',
     { run: ({ server, node }) => integerReply(lastSaveOf(node.storage(), server)) },
   ),
   defineSubcommands(
@@ -104,7 +105,7 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     'monitor',
     'server admin loading stale 1.0.0 noscript @dangerous @admin needs:admin',
-    'Shows each command that Redis clients send to this node, without passwords.',
+    'Streams every command that Redis clients send to this node, with passwords redacted.',
     {
       isSubscribing: true,
       run: (session) => {
@@ -116,8 +117,8 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     debugCall,
     'server admin loading stale 1.0.0 needs:admin',
-    'For testing clients: replies with the given error, or after a delay.',
-    // Redis checks the subcommands of `DEBUG` only when it runs.
+    'Helps to test clients. ERROR replies with the given error, and SLEEP replies OK after a delay.',
+    // There is no `checkSubcommand`, because Redis validates a `DEBUG` subcommand only when it executes the command.
     { run: bySubcommand(debugCall, { error: debugError, sleep: debugSleep }) },
   ),
   defineCommand(
@@ -137,13 +138,13 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     'wait numreplicas timeout',
     'generic 3.0.0 noscript @connection request_policy:all_shards response_policy:agg_min needs:user',
-    'Returns at once on how many replicas, besides the first, the writes of this connection were durable when acknowledged.',
+    'Returns the number of replicas that acknowledged the writes of this connection, minus one for the master. Never blocks.',
     { run: wait },
   ),
   defineCommand(
     'waitaof numlocal numreplicas timeout',
     'generic 7.2.0 noscript @connection request_policy:all_shards response_policy:agg_min needs:user',
-    'Like WAIT, but returns two numbers: 1 for the first replica that has fsynced the writes, and the number of other such replicas.',
+    'Like WAIT, but counts the replicas that have fsynced the writes. The first is reported as the local copy, the rest as replicas.',
     { run: waitForSync },
   ),
 ];
@@ -207,8 +208,8 @@ function settings(session: Session, words: Words): Reply {
 }
 
 /**
- * Runs `CONFIG SET`: changes this node's slow log settings (all or none), and the cluster's keyspace events
- * and memory limit. Any other setting may be set to its present value.
+ * Runs `CONFIG SET`. Slow log settings apply to this node, and are changed all or nothing. Keyspace events and the memory limit apply to
+ * the whole cluster. Any other setting is accepted only with its current value.
  */
 function configure(session: Session, words: Words): Reply | Promise<Reply> {
   const { memory: requestMemory, keyEvents } = session.server;

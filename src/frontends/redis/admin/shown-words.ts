@@ -20,7 +20,7 @@ export function shownWordsOf(
   ];
 }
 
-/** Only the name and the keys of a command, for users other than its sender. */
+/** Formats a command for users other than its sender: the name and keys are shown, and all other arguments are redacted. */
 export function publicWordsOf(
   words: readonly Buffer[],
   keys: readonly Buffer[],
@@ -30,7 +30,7 @@ export function publicWordsOf(
   return shownWordsOf({ command: { remarks: [] }, words: [...words.slice(0, 1), ...keys, ...rest] }, limits);
 }
 
-/** Truncates and copies a word. The original is a view into a larger request, which would otherwise stay in memory. */
+/** Truncates and copies an argument. The original is a view into a larger request buffer, which would otherwise stay in memory. */
 function cut(word: Buffer, bytesMax: number): Buffer {
   if (word.length <= bytesMax) return Buffer.from(word);
   return Buffer.concat([

@@ -1,12 +1,13 @@
 /**
  * Blocking commands, such as `BLPOP`: clients that wait until a key has data for them.
  *
- * Clients wait at their own node, in one queue per key (`Queue`). A queue watches its key on the replicas, and reads the key when its
- * version changes. If the key has data, one atomic update serves as many clients as possible, in order of arrival. So an empty key causes
- * no writes, however many clients wait. Queues on different nodes compete, and consensus decides between them.
+ * Clients wait on the node to which they are connected, in one queue per key (`Queue`). A queue watches its key on the replicas, and reads
+ * the key when its version changes. If the key has data, one atomic update serves as many clients as possible, in order of arrival. So an
+ * empty key causes no writes, however many clients wait. If queues on different nodes compete for an element, consensus decides which one
+ * gets it.
  *
- * An element that was popped for a client that has since disconnected is put back. A client is told that its keys are empty only after a
- * read has confirmed it.
+ * If a client disconnects while an element is being popped for it, the element is put back. On a timeout, the client's keys are read once
+ * more, to confirm that they are empty.
  */
 
 import { formatDot } from '../../../core/record/dot.ts';
@@ -24,7 +25,7 @@ import { nothingTaken, WaitIsOver, type Taken, type Want } from './take-request.
 import { newestOf } from '../../../replica/requests/request-outcomes.ts';
 
 /**
- * The reply, of zero bytes, for a client that half-closed its connection while blocked. If the client is still reading, it sees the
+ * An empty (zero-byte) reply for a client that half-closed its connection while blocked. If the client is still reading, it sees the
  * connection close, and may retry on a new connection.
  */
 export const leftWaiting: Reply = { kind: 'several', replies: [] };
@@ -37,9 +38,9 @@ export class Waiter implements SessionWaiter {
   readonly session: Session;
   readonly want: Want;
   readonly span: Span | undefined;
-  /** The queues that the client is in, each with the index of its key in `want.keys`. */
+  /** The queues in which the client waits, each mapped to the index of its key in `want.keys`. */
   readonly queues = new Map<Queue, number>();
-  /** A queue is popping for this client, so other queues skip the client. */
+  /** Whether a queue has a pop in flight for this client. Other queues skip the client in the meantime. */
   isBusy = false;
   readonly passedOver = new Set<Queue>();
   cancelTimer: () => void = () => undefined;
@@ -73,7 +74,7 @@ export class Waiter implements SessionWaiter {
     this.#settle(reply);
   }
 
-  /** Unblocks the client with this reply, unless a pop for the client is in flight. */
+  /** Unblocks the client with this reply. If a pop for the client is in flight, the reply is used only if that pop finds nothing. */
   end(reply: Reply): void {
     this.#endBy(() => this.answer(reply));
   }
@@ -102,15 +103,15 @@ export class Waiter implements SessionWaiter {
   }
 }
 
-/** The result of reading a key for its blocked clients. */
+/** The result of reading a key on behalf of the clients that are blocked on it. */
 interface Found {
-  /** Clients that get a reply without an update. */
+  /** The replies that can be sent without modifying the key: errors, and the results of read-only commands. */
   readonly answers: ReadonlyMap<Waiter, Reply>;
-  /** The next batch: the first clients for which an update would pop an element. */
+  /** The clients for the next update, starting with the first client for which the key has an element. */
   readonly batch: readonly Waiter[];
 }
 
-/** The elements that one run of an update pops, and the key's expiry before the update. */
+/** The elements that one attempt of an update has popped, and the key's expiry before the update. */
 interface Given {
   readonly taken: ReadonlyMap<Waiter, Taken>;
   readonly expiresAtMs: number;
@@ -121,19 +122,19 @@ const nothingGiven: Given = { taken: new Map(), expiresAtMs: 0 };
 /** The queue of clients that are blocked on one key. */
 class Queue {
   readonly key: Buffer;
-  /** Why the last read failed. */
+  /** The error of the last failed read or update; cleared by a successful read. */
   problem: Reply | undefined;
   readonly #server: ServerView;
   readonly #onEmpty: () => void;
   readonly #waiters = new Set<Waiter>();
-  /** The version that was read last. Only new clients still have to be checked against it. */
+  /** The version that the last read returned. If the next read returns the same version, only new clients need to be checked. */
   #seen: string | undefined;
   /**
-   * New clients that arrived after the last read started. That read does not count for them, since it may miss a write that was
+   * Clients that arrived after the last read started. They need a new read, because the last one may have missed a write that was
    * acknowledged before they arrived.
    */
   readonly #arrived = new Set<Waiter>();
-  /** New clients for which the current read is the first. Only these clients get `WRONGTYPE` if the key has another type. */
+  /** Clients for which the current read is their first. Only these clients get `WRONGTYPE` if the key has the wrong type. */
   readonly #entering = new Set<Waiter>();
   /** The current or most recent read, and the read that is queued after it. */
   #current = Promise.resolve();
@@ -147,7 +148,7 @@ class Queue {
     this.#onEmpty = onEmpty;
   }
 
-  /** Adds a new client, and reads the key for it. */
+  /** Adds a client to the queue, and reads the key on its behalf. */
   join(waiter: Waiter, at: number): Promise<void> {
     this.#waiters.add(waiter);
     this.#arrived.add(waiter);
@@ -171,7 +172,8 @@ class Queue {
   }
 
   /**
-   * Reads the key and serves the clients for which it has data. Resolves once a read that started after this call has been fully handled.
+   * Reads the key and serves every client for which the key has data. Resolves once a read that started after this call has been fully
+   * processed.
    */
   look(): Promise<void> {
     this.#next ??= this.#current.then(() => {
@@ -211,7 +213,7 @@ class Queue {
     if ('kind' in found) return this.#fail(found, isTemporary(found));
     this.problem = undefined;
     for (const [waiter, reply] of found.answers) waiter.end(reply);
-    // The queue of another key may have served, or be serving, some of these clients by now.
+    // By now, the queue of another key may have served some of these clients, or have a pop in flight for them.
     const batch = found.batch.filter((waiter) => this.#isFree(waiter));
     if (batch.length > 0) await this.#give(batch);
     this.#entering.clear();
@@ -231,11 +233,11 @@ class Queue {
   /** Finds the clients that would get an element or an error. */
   #findIn(cell: KeyCell, asking: readonly Waiter[]): Found {
     const answers = new Map<Waiter, Reply>();
-    /** The cached result for each set of equivalent clients (`Want.alike`). */
+    /** Caches one result per class of clients that would get the same result (`Want.alike`). */
     const known = new Map<string, Taken | undefined>();
     const tryFor = (waiter: Waiter): Taken | undefined => {
       const name = waiter.want.alike(waiter.queues.get(this) ?? 0);
-      // Only a new client gets an error for a key of another type.
+      // New clients bypass the cache, because only they get an error if the key has the wrong type.
       if (this.#entering.has(waiter) || name === undefined) return this.#takeFor(waiter, cell);
       if (!known.has(name)) known.set(name, this.#takeFor(waiter, cell));
       return known.get(name);
@@ -259,7 +261,10 @@ class Queue {
     return { answers, batch: this.#ofOneUser(allowed) };
   }
 
-  /** The leading waiters with the same user: every client in a batch needs permission for all keys that the batch writes. */
+  /**
+   * Returns the longest prefix of `waiters` that belongs to one user. A batch is limited to one user, because each of its clients needs
+   * permission for all keys that the batch writes.
+   */
   #ofOneUser(waiters: readonly Waiter[]): readonly Waiter[] {
     const { users } = this.#server.access;
     if (users === undefined) return waiters;
@@ -283,7 +288,7 @@ class Queue {
   async #give(batch: readonly Waiter[]): Promise<void> {
     const server = this.#server;
     for (const waiter of batch) waiter.isBusy = true;
-    /** The clients for which any attempt of the update has popped an element. They are told if the update's outcome is unknown. */
+    /** The clients for which any attempt of the update has popped an element. If the update's outcome is unknown, they get that error. */
     const tried = new Set<Waiter>();
     const give: Repeated<Given> = (cell) => {
       const { expiresAtMs } = cell;
@@ -315,7 +320,7 @@ class Queue {
     }
     if (lost.length > 0) await this.#putBack(lost, expiresAtMs);
     if (problem !== undefined) this.#fail(problem, isUnknown || isTemporary(problem));
-    // Elements may be left for other clients.
+    // Read the key again, since it may still have elements for other clients.
     else if (taken.size > 0 || batch.every(({ isAnswered }) => isAnswered)) void this.lookAnew();
   }
 
@@ -329,7 +334,8 @@ class Queue {
   }
 
   /**
-   * Puts back the elements that were popped for disconnected clients, in reverse order. If this recreates the key, it gets its old expiry.
+   * Puts back the elements that were popped for disconnected clients, in reverse order. If the pop had deleted the key, its old expiry is
+   * restored too.
    */
   async #putBack(lost: readonly Taken[], expiresAtMs: number): Promise<void> {
     const work = (cell: KeyCell): Reply => {
@@ -358,7 +364,7 @@ export class WaitingClients {
   /** The queues by key. */
   readonly #queues = new Map<string, Queue>();
 
-  /** Blocks the client. Resolves to its reply once one of the keys has data for it, or its timeout expires. */
+  /** Blocks the client. Resolves to the reply once one of the keys has data for the client, or the timeout expires. */
   take(session: Session, want: Want): Promise<Reply> {
     return new Promise((settle) => {
       const waiter = new Waiter(session, want, settle);

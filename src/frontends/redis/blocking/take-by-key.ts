@@ -11,11 +11,13 @@ import { nothingTaken, replyOfTaken, type Want } from './take-request.ts';
 export async function takeOrWait(session: Session, keys: readonly Buffer[], want: Want): Promise<Reply> {
   if (want.timeoutMs === undefined) return await takeAtOnce(session, want);
   if (want.isReading !== true && keys.some((key) => session.keepsSiblings(key))) {
-    throw new CommandError('ERR this key keeps siblings, so elements cannot be popped from it');
+    throw new CommandError(
+      'ERR this key keeps siblings (concurrent versions), so elements cannot be popped from it',
+    );
   }
-  // Moving an item changes both the source and the destination key.
+  // A command such as `BLMOVE` changes both its source and its destination key, so the two must support an atomic update.
   if (keys.length > want.keys.length && !session.areTogether(keys)) throw notTogether(keys);
-  // Try all keys first, since a client that has blocked gets the data of only one key.
+  // If the reply merges data from several keys, try all keys before blocking, because a blocked client is served from only one key.
   const reply = want.join !== undefined && keys.length > 1 ? await takeAtOnce(session, want) : nothingTaken;
   return reply === nothingTaken ? await session.server.waitingClients.take(session, want) : reply;
 }
@@ -29,7 +31,7 @@ export async function takeAtOnce(session: Session, want: Want): Promise<Reply> {
     });
   let places = [...want.keys.entries()];
   if (want.join !== undefined) {
-    // Read all keys first, so that an error on any key shows before another key has changed, and empty keys are not written.
+    // Read all keys first. This detects an error on any key before another key is modified, and avoids writing to empty keys.
     const found = await forEachKey(places, (place) =>
       take(want.isReading === true ? 'plain read' : 'look', place),
     );
@@ -41,7 +43,7 @@ export async function takeAtOnce(session: Session, want: Want): Promise<Reply> {
   const replies: Reply[] = [];
   for (const place of places) {
     const reply = await take('change', place);
-    // After an error, the data already taken from other keys must still reach this client.
+    // Return an error only if nothing has been taken yet. Data already taken from other keys must reach the client.
     if (reply.kind === 'error' && replies.length === 0) return reply;
     if (reply.kind !== 'error' && reply !== nothingTaken) replies.push(reply);
     if (replies.length > 0 && want.join === undefined) break;

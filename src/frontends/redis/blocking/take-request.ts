@@ -1,6 +1,6 @@
 /**
- * Describes what a command such as `BLPOP` or `XREAD` takes (pops or reads) from keys that have data. The same description serves a blocked
- * client (`blocked-clients.ts`), a non-blocking call, and a transaction or script.
+ * Describes how a command such as `BLPOP` or `XREAD` takes (pops or reads) data from its keys. The same description is used for blocked
+ * clients (`blocked-clients.ts`), non-blocking calls, transactions and scripts.
  */
 
 import type { KeyCell } from '../key-cell.ts';
@@ -14,11 +14,11 @@ export interface Taken {
 }
 
 export interface Want {
-  /** The first key with data is used, unless `join` is set. */
+  /** The keys to try, in order. Only the first key with data is used, unless `join` is set. */
   readonly keys: readonly Buffer[];
   /**
-   * Takes from the key at index `at` of `keys`; undefined if the key has no data. `look` is `later` if the client has already blocked.
-   * Throws `CommandError` for a key of another type, and `WaitIsOver` if there will never be data.
+   * Takes data from `keys[at]`; returns undefined if the key has no data. `look` is `first` for the initial attempt, and `later` once the
+   * client is blocked. Throws `CommandError` if the key has the wrong type, and `WaitIsOver` if there will never be data.
    */
   readonly take: (cell: KeyCell, at: number, look: 'first' | 'later') => Taken | undefined;
   /**
@@ -26,7 +26,7 @@ export interface Want {
    * it must not fail after changing some of them.
    */
   readonly check?: (cell: KeyCell, at: number) => void;
-  /** Set if every key with data contributes to the reply. Merges the replies of these keys. */
+  /** Merges the replies of several keys. If set, every key that has data contributes to the reply. */
   readonly join?: (replies: readonly Reply[]) => Reply;
   /** The reply of a non-blocking call if no key has data; by default `nothingTaken`. */
   readonly none?: Reply;
@@ -35,19 +35,21 @@ export interface Want {
    * the others. Undefined if the client must be checked individually.
    */
   readonly alike: (at: number) => string | undefined;
-  /** The client only reads, so all equivalent clients get the same reply. */
+  /** Whether the command only reads, so that all equivalent clients get the same reply. */
   readonly isReading?: boolean;
-  /** 0 means forever; undefined for a call that does not block. */
+  /** How long to block. 0 means forever, and undefined means that the call does not block. */
   readonly timeoutMs: number | undefined;
 }
 
 /** The reply to a client whose timeout has expired. */
 export const nothingTaken: Reply = { kind: 'null-array' };
 
-/** An error that unblocks a client, even after its first read. */
+/** An error that is returned even to a client that is already blocked. After any other `CommandError`, such a client keeps waiting. */
 export class WaitIsOver extends CommandError {}
 
-/** Runs a check whose failure no later write could fix. Its error unblocks the client, whenever it occurs. */
+/**
+ * Runs a check, and rethrows a `CommandError` as `WaitIsOver`, which unblocks the client. Use it for errors that no later write could fix.
+ */
 export function orEndWait<Result>(look: () => Result): Result {
   try {
     return look();

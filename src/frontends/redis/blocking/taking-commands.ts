@@ -1,5 +1,5 @@
 /**
- * Commands that pop from the first non-empty of several keys: `LMPOP`, `ZMPOP`, and the blocking pops and moves.
+ * Commands that take several keys and pop from the first non-empty one: `LMPOP`, `ZMPOP`, and the blocking pops and moves.
  *
  * The keys are tried in order, and only one of them changes. Commands that move an item change two keys atomically.
  */
@@ -96,13 +96,13 @@ function taking(call: string, traits: Traits, summary: string, takeOf: (words: W
     wants: (words, keys) => {
       const timeoutMs = timeoutAt && timeoutMsOf(words.at(timeoutAt));
       const want = { keys, take: takeOf(words), alike: () => traits, timeoutMs };
-      // A call that moves an item puts it into its second key.
+      // A move command pops only from its first key. The second key is the destination.
       return call.includes(' destination ') ? { ...want, keys: keys.slice(0, 1), none: nullReply } : want;
     },
   });
 }
 
-/** Moves an item from one end of a list to an end of another. */
+/** Defines a non-blocking command that moves an item from one list to another, such as `LMOVE`. */
 function turning(
   call: string,
   traits: Traits,
@@ -163,7 +163,7 @@ function moveElement([, , destination = Buffer.alloc(0)]: Words, from: End, to: 
     });
     const at = from === 'head' ? 0 : items.size - 1;
     const taken = items.slice(at, at + 1);
-    // Add before taking, or a list that rotates its only item would lose its expiry.
+    // Push before popping. Otherwise, rotating a one-item list would delete the key and lose its expiry.
     addItems(target, taken, to);
     takeItems(cell, 1, from);
     target.events.push(pushOf(to));
@@ -172,8 +172,8 @@ function moveElement([, , destination = Buffer.alloc(0)]: Words, from: End, to: 
     const putBack = (source: KeyCell): void => {
       const list = source.beside(destination);
       const items = list.as('list');
-      // If source and destination are the same list, nothing was removed. Otherwise, another client may have popped the item from the
-      // destination in the meantime.
+      // There is nothing to put back if source and destination are the same list. Also give up if the item is no longer at the end of the
+      // destination, for example because another client has popped it.
       if (list === source || items?.at(to === 'head' ? 0 : items.size - 1) !== taken[0]) return;
       takeItems(list, 1, to);
       addItems(source, taken, from);
@@ -216,7 +216,10 @@ function named({ name }: KeyCell): Reply {
   return { kind: 'bulk', value: Buffer.from(name) };
 }
 
-/** Parses the words after the keys: the end to pop from, and the count. Throws `CommandError`, also for too few keys. */
+/**
+ * Parses the arguments after the keys: the end to pop from, and the count. Throws `CommandError` if they are invalid, or if there are fewer
+ * keys than `numkeys`.
+ */
 function placeAndCountOf(words: Words, countedAt: number): readonly [place: Buffer, count: number] {
   const keys = positiveOf(words[countedAt], 'numkeys');
   const [place, option, count, ...others] = words.slice(countedAt + 1 + keys);

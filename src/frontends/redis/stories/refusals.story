@@ -5,7 +5,7 @@ FLUSHALL
 CONFIG SET save ""
     +OK
 CONFIG SET save "900 1"
-    -ERR CONFIG SET can't change 'save'; other settings are in the nodes file, and are read when a node starts
+    -ERR CONFIG SET can't change 'save'; edit nodes.json and restart the node to change its configuration
 
 # Commands that Redis does not have either, and wrong numbers of arguments.
 

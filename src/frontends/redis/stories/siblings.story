@@ -20,13 +20,13 @@ GET cart/1
 SETEX cart/1 60 bread
     +OK
 GET cart/1
-    -SIBLINGS this key has 2 values: GET /kv/<key> over HTTP shows them, and a PUT with the X-Causal-Context of that answer replaces them by one
+    -SIBLINGS this key has 2 values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the X-Causal-Context header of that response
 > MGET cart/1 other | EXISTS cart/1 | TYPE cart/1 | STRLEN cart/1 | TTL cart/1
-    -SIBLINGS this key has 2 values: GET /kv/<key> over HTTP shows them, and a PUT with the X-Causal-Context of that answer replaces them by one
-    -SIBLINGS this key has 2 values: GET /kv/<key> over HTTP shows them, and a PUT with the X-Causal-Context of that answer replaces them by one
-    -SIBLINGS this key has 2 values: GET /kv/<key> over HTTP shows them, and a PUT with the X-Causal-Context of that answer replaces them by one
-    -SIBLINGS this key has 2 values: GET /kv/<key> over HTTP shows them, and a PUT with the X-Causal-Context of that answer replaces them by one
-    -SIBLINGS this key has 2 values: GET /kv/<key> over HTTP shows them, and a PUT with the X-Causal-Context of that answer replaces them by one
+    -SIBLINGS this key has 2 values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the X-Causal-Context header of that response
+    -SIBLINGS this key has 2 values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the X-Causal-Context header of that response
+    -SIBLINGS this key has 2 values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the X-Causal-Context header of that response
+    -SIBLINGS this key has 2 values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the X-Causal-Context header of that response
+    -SIBLINGS this key has 2 values (siblings). Read them with GET /kv/<key> over HTTP, then PUT the merged value with the X-Causal-Context header of that response
 SCAN 0 TYPE string
     *2
     $1
