@@ -149,7 +149,10 @@ test('a node that joined starts from a restored folder, which has the cluster re
 
 test('a node without the users of its cluster neither joins nor starts', async (t) => {
   const { folder, serve } = await stage(t, { needsNodesFile: true });
-  await assert.rejects(serve({ listen }), /this cluster has users, .* with the nodes file of the members/);
+  await assert.rejects(
+    serve({ listen }),
+    /this cluster uses authentication .* same nodes file as the members/,
+  );
   const users = { alice: { admin: true, token: tokenHashOf(newToken()) } };
   const config = await writeNodesFile(folder, { users });
   assert.equal((await serve({ listen, config })).users?.entries[0]?.name, 'alice');

@@ -115,7 +115,7 @@ test('a member that announces its new address to another cluster is not admitted
   const words = ['--id', 'n2', '--data-dir', dataDirectory, '--addr', `127.0.0.1:${port}`, '--join', through];
   const { code, stderr } = await runCommand(['serve', ...words], { cwd: dataDirectory });
   assert.equal(code, 1);
-  assert.match(stderr, new RegExp(`belongs to cluster ${shopId}, and this is cluster ${stagingId}`));
+  assert.match(stderr, new RegExp(`belongs to cluster ${shopId}, but this is cluster ${stagingId}`));
   assert.equal((await pageOf(staging.node('n1').address, 'GET /cluster'))?.members.length, 1);
 });
 

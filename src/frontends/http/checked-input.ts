@@ -1,14 +1,14 @@
-/** Validates a request's JSON against a schema. The error names the first invalid field: `record.ts: must be integer`. */
+/** Validates a request's JSON against a schema. The error names the first invalid field: `record.ts: must be an integer`. */
 
 import * as z from 'zod';
 import { badRequest } from '../../core/errors.ts';
 
-/** The schema of an empty body: none, `null` or `{}`. */
+/** The schema for a request that takes no fields. The body may be absent, `null` or `{}`. */
 export const nothing = z.strictObject({}).nullable();
 
-/** A schema for a whole number. */
+/** A schema for an integer from `min` to `max`. */
 export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER): z.ZodNumber {
-  const notWhole = 'must be integer';
+  const notWhole = 'must be an integer';
   return z
     .number({
       error: ({ code, input }) => (code === 'invalid_type' && input !== undefined ? notWhole : undefined),
@@ -37,13 +37,13 @@ function problemOf(issue: z.core.$ZodRawIssue): string {
     case 'unrecognized_keys':
       return 'unknown field';
     case 'invalid_type':
-      return issue.input === undefined ? 'missing' : `must be ${issue.expected}`;
+      return issue.input === undefined ? 'missing' : `must be of type ${issue.expected}`;
     case 'too_small':
       return `must ${verbs[issue.origin] ?? 'be'} ${issue.inclusive === false ? '>' : '>='} ${issue.minimum}`;
     case 'too_big':
       return `must ${verbs[issue.origin] ?? 'be'} ${issue.inclusive === false ? '<' : '<='} ${issue.maximum}`;
     case 'invalid_value':
-      return `must be equal to one of the allowed values: ${issue.values.join(', ')}`;
+      return `must be one of: ${issue.values.join(', ')}`;
     case 'invalid_format':
       return `must match ${issue.pattern}`;
     default:
@@ -51,5 +51,5 @@ function problemOf(issue: z.core.$ZodRawIssue): string {
   }
 }
 
-/** The wording for length limits of strings and arrays. */
-const verbs: Readonly<Record<string, string>> = { string: 'have a length', array: 'have a number of items' };
+/** The verb phrases used in errors about the length of a string or an array. */
+const verbs: Readonly<Record<string, string>> = { string: 'have a length', array: 'have an item count' };

@@ -1,10 +1,9 @@
 /**
  * The HTTP frontend of a node: `/kv` and all other routes on one server.
  *
- * It does not listen. The owner of the port inspects the first bytes of a connection, puts them back by
- * `unshift`, and passes the socket to `accept`. The listener must have `allowHalfOpen: true`, as that
- * of `node:http` does. A connection starts on the fast path for ordinary requests (`fast-path.ts`) and
- * moves to `node:http` at the first request that the fast path cannot parse.
+ * The frontend does not listen on a port itself. The caller's listener inspects the first bytes of a connection, puts them back with
+ * `unshift`, and passes the socket to `accept`. That listener must set `allowHalfOpen: true`, as `node:http` does. A connection starts on
+ * the fast path for ordinary requests (`fast-path.ts`) and moves to `node:http` at the first request that the fast path cannot parse.
  */
 
 import type { Server } from 'node:http';
@@ -51,40 +50,40 @@ import { judgedWhenAnswered } from './kv/long-poll-exchange.ts';
 
 export interface HttpFrontendConfig {
   readonly valueBytesMax: number;
-  /** Shown to the operator; empty when unknown. */
+  /** The storage paths to report to the operator; empty strings by default. */
   readonly paths?: PersistencePaths;
-  /** Shown to the operator; undefined when peers connect without TLS. */
+  /** Returns the status of internode TLS, for the operator; undefined when peers connect without TLS. */
   readonly peerTls?: (() => PeerTlsStatus) | undefined;
-  /** The certificate that clients are shown; undefined when they connect without TLS. */
+  /** The status of the certificate presented to clients; undefined when clients connect without TLS. */
   readonly clientTls?: ClientTlsStatus | undefined;
-  /** Counters of the parts outside the node, such as its transport; none by default. */
+  /** Returns the counters of components outside the node, such as the network transport; none by default. */
   readonly partsCounters?: () => Readonly<Record<string, number>>;
-  /** For `/metrics`; the process is not measured by default. */
+  /** Returns process statistics for `/metrics`; none by default. */
   readonly processFigures?: () => Promise<ProcessFigures>;
-  /** The configured names of a node that listens on loopback only; undefined for any other node. */
+  /** The node's configured host names if it listens only on loopback; otherwise undefined. */
   readonly loopbackNames?: readonly string[] | undefined;
-  /** Other origins whose pages may use the node, as `parseOrigin` returns them; none by default. */
+  /** The origins allowed to make cross-origin requests, normalised by `parseOrigin`; none by default. */
   readonly allowedOrigins?: readonly string[];
   /** Authentication and permissions; open to all clients by default. */
   readonly access?: Access;
-  /** Access to the other members' routes; none by default. */
+  /** A client for the HTTP routes of the other cluster members; by default they are unreachable. */
   readonly others?: OtherMembers;
-  /** Collects spans of requests for keys; none by default. */
+  /** Collects trace spans for key requests; tracing is off by default. */
   readonly tracing?: Tracing | undefined;
-  /** Copies of the store for backups; without this option there are no backup routes. */
+  /** Manages the node's backup copies. Without this option there are no backup routes. */
   readonly copies?: CopiesOfStore;
-  /** The recent requests, shared with the other frontends. */
+  /** The history of recent requests, shared with the other frontends. */
   readonly memory?: RequestMemory;
   /** Runs Redis commands; without this option there are no Redis routes. */
   readonly redis?: CommandsByHttp;
-  /** For nodes that join through this one; no settings by default. */
+  /** The settings and requirements reported to nodes that join the cluster through this node; none by default. */
   readonly joinTerms?: JoinTerms;
   readonly timeouts?: Partial<HttpTimeouts>;
   /** Overrides for the default limits. */
   readonly limits?: Partial<PipelineLimits> & {
     readonly bodyBytesInFlightMax?: number;
     readonly stopGraceMs?: number;
-    /** The heap limit of the process by default. */
+    /** The heap size from which memory budgets are derived; defaults to the heap limit of the process. */
     readonly heapBytes?: number;
   };
 }
@@ -93,15 +92,15 @@ export interface HttpFrontend {
   readonly server: Server;
   /** Takes over a connection from which nothing has been read. */
   readonly accept: (socket: Socket) => void;
-  /** Closes connections that have been idle longest; false when none is idle. */
+  /** Closes the connections that have been idle longest. Returns false if no connection is idle. */
   readonly closeIdle: () => boolean;
   /** The current load, for the operator and tests. */
   readonly load: Readonly<FrontendLoad>;
   /** All routes outside `/kv`. */
   readonly routes: readonly Route[];
   /**
-   * Refuses new requests, lets the running ones finish within a time limit, and closes every
-   * connection. The owner of the port must have stopped accepting before.
+   * Refuses new requests, lets running requests finish within a time limit, and closes every connection. The caller must stop accepting
+   * connections first.
    */
   stop(): Promise<void>;
 }
@@ -111,7 +110,7 @@ export function createHttpFrontend(options: {
   readonly node: NodeApi;
   readonly config: HttpFrontendConfig;
   readonly observer: Observer;
-  /** Wall milliseconds; the node's clock by default. */
+  /** Returns the wall-clock time in milliseconds; defaults to the node's clock. */
   readonly wallNow?: () => number;
 }): HttpFrontend {
   const { node, config, observer, wallNow = () => node.wallNow() } = options;
@@ -131,7 +130,7 @@ export function createHttpFrontend(options: {
     if (reply.expectsUnknown) {
       return reply.refuse({
         code: 'EXPECTATION_FAILED',
-        message: 'the only expectation that can be met is 100-continue',
+        message: 'unsupported Expect header: only 100-continue is supported',
       });
     }
     const { method = '' } = reply.req;
@@ -195,7 +194,10 @@ export function createHttpFrontend(options: {
   return { server, accept, closeIdle, load, routes: operator.routes, stop };
 }
 
-/** Applies the rules for browsers. Returns false if the request has been answered: by a redirect, a refusal or as a preflight. */
+/**
+ * Handles console redirects, CORS and the cross-origin guard. Returns false if it has already replied, with a redirect, a preflight
+ * response or an error.
+ */
 function admitBrowser(reply: ClientReply, { path }: RequestTarget, config: HttpFrontendConfig): boolean {
   const { method = '', headers } = reply.req;
   if (isConsolePath(path)) {
@@ -205,7 +207,7 @@ function admitBrowser(reply: ClientReply, { path }: RequestTarget, config: HttpF
   }
   reply.corsHeaders = corsHeadersFor(headers, config.allowedOrigins);
   if (reply.corsHeaders !== undefined) {
-    // A preflight has no credentials.
+    // Reply before authentication, because a preflight request carries no credentials.
     const preflight = preflightHeadersFor(method, headers);
     if (preflight !== undefined) reply.send(204, preflight);
     return preflight === undefined;
@@ -244,7 +246,7 @@ function answerOtherRegions(store: Store, keys: KeyHandler): void {
   });
 }
 
-/** The target of a request; undefined if it was refused. */
+/** Parses a request's path and query. If they are invalid, sends an error reply and returns undefined. */
 function targetOf(exchange: Pick<KeyExchange, 'refuse'>, url: string): RequestTarget | undefined {
   try {
     return parseTarget(url);
@@ -260,7 +262,7 @@ const unreachable: OtherMembers = {
   pageOf: () => Promise.resolve(undefined),
 };
 const serverMethods = ['GET', 'HEAD', 'PUT', 'DELETE', 'POST', 'OPTIONS'];
-/** A known method that a path does not allow is answered with 405, an unknown one with 501. */
+/** The methods that the server recognises. Any other method gets 501; a recognised method that the path does not allow gets 405. */
 const knownMethods: ReadonlySet<string> = new Set([...serverMethods, 'PATCH', 'TRACE']);
 
 const defaultPipelineLimits: Omit<PipelineLimits, 'replyBytesMax'> = {

@@ -1,30 +1,36 @@
 /**
- * Parses the JSON of a request within limits, and without rounding numbers.
+ * Parses a JSON request body, enforcing limits and preserving the precision of numbers.
  *
- * `JSON.parse` can be neither interrupted nor limited, and turns every number into a double. So one pass over the bytes comes
- * first: it counts values and nesting, and finds the numbers that a double would change. It does not validate the syntax.
+ * `JSON.parse` cannot be interrupted or limited, and it converts every number to a double. So the bytes are scanned first, to count values,
+ * measure nesting, and find the numbers that would lose precision. The scan does not validate the syntax.
  */
 
 import { StoreError } from '../../core/errors.ts';
 import { TimeSlices } from '../time-slices.ts';
 
 export const jsonLimits = {
-  /** Values and field names in a body: 1,000 updates with all their fields have 21,000. Each can cost a schema error. */
+  /**
+   * Maximum number of values and field names in a body. A batch of 1,000 updates with every field set has 21,000. The limit also bounds the
+   * number of schema errors, since each value can cause one.
+   */
   valuesMax: 2 ** 15,
-  /** The same limit for a body of Redis commands: enough for a pipeline of 250,000 `SET`s. Parsing it takes some tenths of a second. */
+  /**
+   * Maximum number of values in a body of Redis commands. It fits a pipeline of 250,000 `SET`s, which takes a few hundred milliseconds to
+   * parse.
+   */
   commandValuesMax: 2 ** 20,
   /** The maximum nesting depth, far more than any route needs. */
   depthMax: 32,
 } as const;
 
 export interface JsonSurvey {
-  /** Values and field names. An empty array or object counts twice. */
+  /** The number of values and field names. An empty array or object counts twice. */
   readonly values: number;
-  /** The start and end offset of each number that a double would change, alternately. */
+  /** The byte offsets of the numbers that would lose precision as doubles, as a flat list: start, end, start, end, … */
   readonly inexact: readonly number[];
 }
 
-/** Throws `LIMIT_EXCEEDED` as soon as there are too many values, or they are nested too deeply. */
+/** Scans a JSON body without parsing it. Throws `LIMIT_EXCEEDED` as soon as it finds too many values or too deep a nesting. */
 export async function surveyJson(bytes: Uint8Array, valuesMax: number): Promise<JsonSurvey> {
   const scanner = new JsonScanner(bytes);
   const slices = new TimeSlices();
@@ -41,16 +47,16 @@ export async function surveyJson(bytes: Uint8Array, valuesMax: number): Promise<
 }
 
 /**
- * The numbers at the offsets `asText` become strings with the digits as sent. An empty body is null. Any Content-Type is read as
- * JSON, since `curl -d` labels JSON as a form. Throws `BAD_REQUEST`.
+ * Parses a JSON body; an empty body parses as null. The numbers at the offsets in `asText` are returned as strings, exactly as sent. The
+ * Content-Type is ignored, since `curl -d` labels JSON as form data. Throws `BAD_REQUEST`.
  */
 export function parseJson(bytes: Uint8Array, asText: JsonSurvey['inexact'] = []): unknown {
   try {
     const text = utf8.decode(asText.length === 0 ? bytes : withQuotesAt(bytes, asText));
     return text === '' ? null : JSON.parse(text);
   } catch (cause) {
-    // Decoding invalid UTF-8 leniently could turn one key into another.
-    throw new StoreError('BAD_REQUEST', 'the body is not valid JSON in UTF-8', { cause });
+    // Invalid UTF-8 is rejected too, because replacing the invalid bytes could turn one key into another.
+    throw new StoreError('BAD_REQUEST', 'the body is not valid UTF-8 encoded JSON', { cause });
   }
 }
 
@@ -76,7 +82,7 @@ class JsonScanner implements JsonSurvey {
     return this.#at >= this.#bytes.length;
   }
 
-  /** Scans about this many bytes. */
+  /** Scans approximately the next `length` bytes. */
   advance(length: number): void {
     const bytes = this.#bytes;
     const end = Math.min(this.#at + length, bytes.length);
@@ -99,7 +105,7 @@ class JsonScanner implements JsonSurvey {
     throw new StoreError('LIMIT_EXCEEDED', `the body is nested more than ${jsonLimits.depthMax} levels deep`);
   }
 
-  /** Returns the end of the number. */
+  /** Scans the number at `start`, records it if it would lose precision, and returns its end offset. */
   #skipNumber(start: number): number {
     const bytes = this.#bytes;
     let end = start;
@@ -110,7 +116,7 @@ class JsonScanner implements JsonSurvey {
       else if (!isDigit(byte) && byte !== minus && byte !== plus && byte !== dot) break;
     }
     const mayChange = hasExponent || end - start > exactDigits;
-    // Valid JSON has no more numbers than values.
+    // Bound the list's size for malformed input. Valid JSON never has more numbers than values.
     const hasRoom = this.inexact.length < 2 * this.values;
     if (mayChange && hasRoom && isInexact(bytes.toString('latin1', start, end)))
       this.inexact.push(start, end);
@@ -122,10 +128,10 @@ function isDigit(byte: number | undefined): boolean {
   return byte !== undefined && byte >= 0x30 && byte <= 0x39;
 }
 
-/** Whether the text is a JSON number that would have another value, or lose its integer form, as a double. */
+/** Whether `text` is a JSON number that would be rounded as a double, or an integer outside the safe range. */
 function isInexact(text: string): boolean {
   if (!/^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/.test(text)) return false;
-  // No double is written with so many characters.
+  // No double prints as this many characters.
   if (text.length > 400) return true;
   const number = Number(text);
   if (/^-?\d+$/.test(text)) return !Number.isSafeInteger(number);

@@ -157,15 +157,15 @@ test('invalid input names its field and changes nothing', async (t) => {
   const cases: [string, unknown, RegExp][] = [
     ['/internal/get', {}, /^missing key$/],
     ['/internal/get', { key: '' }, /^missing key$/],
-    ['/internal/get', { key: 5 }, /^key: must be string$/],
+    ['/internal/get', { key: 5 }, /^key: must be of type string$/],
     ['/internal/get', { key: 'a', key_base64: 'YQ==' }, /^give either key or key_base64/],
     ['/internal/get', { key_base64: 'a' }, /^key_base64 is not base64/],
     ['/internal/get', { key: '\ud800' }, /^key holds half a surrogate pair/],
     ['/internal/get', { ky: 'a' }, /^ky: unknown field$/],
-    ['/internal/get', [], /^body: must be object$/],
-    ['/internal/get', 'k', /^body: must be object$/],
+    ['/internal/get', [], /^body: must be of type object$/],
+    ['/internal/get', 'k', /^body: must be of type object$/],
     ['/internal/put', {}, /^record: missing$/],
-    ['/internal/put', { record: { ...record, ts: 'x' } }, /^record\.ts: must be integer$/],
+    ['/internal/put', { record: { ...record, ts: 'x' } }, /^record\.ts: must be an integer$/],
     ['/internal/put', { record: { ...record, ts: -1 } }, /^record\.ts: must be >= 0$/],
     // Nanoseconds, as in the Go demo.
     ['/internal/put', { record: { ...record, ts: 1.7e18 } }, /^record\.ts: must be <= 281474976710655$/],
@@ -176,10 +176,10 @@ test('invalid input names its field and changes nothing', async (t) => {
     ['/internal/put', { record: { ...record, content_type: 'a\nb' } }, /^record\.content_type: must match/],
     ['/internal/put', { record: { ...record, extra: 1 } }, /^record\.extra: unknown field$/],
     ['/internal/put', { record: { ...record, key: '\ud800' } }, /^record\.key holds half/],
-    ['/internal/put', { record, hint_for: 5 }, /^hint_for: must be string$/],
+    ['/internal/put', { record, hint_for: 5 }, /^hint_for: must be of type string$/],
     ['/internal/keys', { limit: clientLimits.keysPageMax + 1 }, /^limit: must be <= 1000$/],
     ['/internal/keys', { limit: 0 }, /^limit: must be >= 1$/],
-    ['/internal/keys', { after: 5 }, /^after: must be string$/],
+    ['/internal/keys', { after: 5 }, /^after: must be of type string$/],
   ];
   for (const [target, body, message] of cases) {
     const reply = await post(harness, target, body);
@@ -199,7 +199,7 @@ test('an invalid request gets a JSON error if the client accepts JSON', async (t
   assert.equal(reply.status, 400);
   assert.deepEqual(JSON.parse(reply.body.toString()), {
     code: 'BAD_REQUEST',
-    message: 'key: must be string',
+    message: 'key: must be of type string',
   });
 });
 

@@ -66,7 +66,7 @@ export interface OperatorOptions {
   readonly copies: CopiesOfStore | undefined;
   readonly joinTerms: JoinTerms;
   readonly memory: RequestMemory;
-  /** Undefined without a frontend for Redis. */
+  /** Runs Redis commands; undefined if the node has no Redis frontend. */
   readonly redis: CommandsByHttp | undefined;
 }
 
@@ -76,7 +76,7 @@ export class OperatorRoutes {
   readonly #options: OperatorOptions;
   readonly #recent: RecentLoad;
   readonly #streams: EventStreams;
-  /** By path, then by method. */
+  /** The routes, indexed by path and then by method. */
   readonly #routes = new Map<string, Map<string, Route>>();
 
   constructor(options: OperatorOptions) {
@@ -144,7 +144,7 @@ export class OperatorRoutes {
     return methods;
   }
 
-  /** Answers any request outside `/kv`. */
+  /** Handles any request outside `/kv`. */
   handle(reply: ClientReply, { path, query }: RequestTarget): void {
     const methods = this.#methodsOf(path);
     if (methods === undefined) {
@@ -155,10 +155,10 @@ export class OperatorRoutes {
     if (route === undefined) {
       const allowed = [...methods.keys(), 'OPTIONS'].join(', ');
       if (method === 'OPTIONS') return reply.send(204, ['Allow', allowed]);
-      return reply.refuse({ code: 'METHOD_NOT_ALLOWED', message: `allowed are ${allowed}` }, [
-        'Allow',
-        allowed,
-      ]);
+      return reply.refuse(
+        { code: 'METHOD_NOT_ALLOWED', message: `method not allowed; use one of ${allowed}` },
+        ['Allow', allowed],
+      );
     }
     const held: Release[] = [];
     this.#answer(route, reply, { path, query }, held)
@@ -168,14 +168,17 @@ export class OperatorRoutes {
       });
   }
 
-  /** Reads the body and runs the handler. Each memory reservation adds a release function to `held`, which the caller runs afterwards. */
+  /**
+   * Reads the body and runs the handler. Each memory reservation adds its release function to `held`. The caller runs those functions when
+   * the request ends.
+   */
   async #answer(route: Route, reply: ClientReply, target: RequestTarget, held: Release[]): Promise<void> {
     let body: unknown;
     try {
       body = await this.#bodyOf(route, reply, held);
     } catch (error) {
       const refusal = this.#describe(error);
-      // A 4xx status already implies that nothing was done.
+      // A 4xx status already implies that the request had no effect. A 5xx reply must state that explicitly.
       return httpStatusOf(refusal.code).status < 500 ? reply.refuse(refusal) : refuseUndone(reply, refusal);
     }
     if (isAct(route)) {
@@ -207,7 +210,7 @@ export class OperatorRoutes {
     const reader = reply.receiveBody(load, { bodyBytesMax, bodyBytesInFlightMax });
     held.push(() => reader.release());
     const body = await reader.read();
-    if (body === undefined) throw badRequest('the client went away');
+    if (body === undefined) throw badRequest('the client disconnected');
     return body;
   }
 
@@ -218,7 +221,7 @@ export class OperatorRoutes {
   }
 }
 
-/** Whether a request affects the whole store or its membership, and so must be logged with its sender. */
+/** Whether a route is an administrative action on the store or the cluster. Such requests are logged with their user and address. */
 function isAct({ name }: Route): boolean {
   return /^(POST|DELETE) \/(debug|cluster)\//.test(name);
 }

@@ -1,10 +1,10 @@
 /**
  * `/messages`: pub/sub over HTTP, on the same channels as Redis' `PUBLISH` and `SUBSCRIBE`.
  *
- *   POST /messages?channel=news                       the body is the message; answers {"delivered":2}
+ *   POST /messages?channel=news                       publishes the body; returns {"delivered":2}
  *   GET  /messages?channel=news&pattern=chat/*        server-sent events, each with the JSON of one message
  *
- * A stream starts with a comment once its subscriptions are active.
+ * Once its subscriptions are active, an event stream starts with an SSE comment line.
  */
 
 import { badRequest, StoreError } from '../../core/errors.ts';
@@ -27,7 +27,7 @@ interface MessageRoutesOptions {
   readonly valueBytesMax: number;
 }
 
-/** The channels and patterns in a query. Both may be any bytes. */
+/** The channels and patterns in a query string. Their names may contain arbitrary bytes. */
 interface Names {
   readonly channels: readonly Uint8Array[];
   readonly patterns: readonly Uint8Array[];
@@ -42,7 +42,7 @@ export function messageRoutes(
       const { channels, patterns } = namesIn(query);
       const [channel, ...others] = channels;
       if (channel === undefined || others.length > 0 || patterns.length > 0) {
-        throw badRequest('name the channel of the message, such as ?channel=news');
+        throw badRequest('specify exactly one channel to publish to, such as ?channel=news');
       }
       if (user?.mayUseChannel(channel) === false) throw forbidden;
       return json({ delivered: await messages.publish({ channel, content: body, isSharded: false }) });
@@ -51,7 +51,7 @@ export function messageRoutes(
       const names = namesIn(query);
       if (names.channels.length + names.patterns.length === 0) {
         throw badRequest(
-          'name a channel or pattern to subscribe to, such as ?channel=news or ?pattern=chat/*',
+          'specify a channel or pattern to subscribe to, such as ?channel=news or ?pattern=chat/*',
         );
       }
       streams.open(reply, names);
@@ -60,7 +60,7 @@ export function messageRoutes(
   ];
 }
 
-/** How a stream formats pub/sub messages. */
+/** How an event stream formats pub/sub messages. */
 export interface StreamForm {
   /** The first bytes of the stream, sent once its subscriptions are active. */
   readonly beginning: string;
@@ -78,14 +78,14 @@ interface EncodedEvent {
 
 export class MessageStreams {
   readonly #options: MessageRoutesOptions;
-  /** The events of messages that are being delivered, so that each is encoded once for all its subscribers. */
+  /** Caches the encoded events of messages being delivered, so that each message is encoded once for all its subscribers. */
   readonly #events = new WeakMap<ChannelMessage, EncodedEvent[]>();
 
   constructor(options: MessageRoutesOptions) {
     this.#options = options;
   }
 
-  /** Throws `PERMISSION_DENIED` or `OVERLOADED`. */
+  /** Opens an event stream subscribed to the given channels and patterns. Throws `PERMISSION_DENIED` or `OVERLOADED`. */
   open(reply: ClientReply, names: Names, { beginning, eventOf: shown }: StreamForm = asJson): void {
     if (!this.#areAllowed(reply, names)) throw forbidden;
     const { messages, streams } = this.#options;
@@ -108,7 +108,7 @@ export class MessageStreams {
         unsubscribe();
         throw error;
       }
-      // The response headers confirm the subscriptions, so they are held back until the subscriptions are active.
+      // Clients treat the response headers as confirmation, so delay the headers until the subscriptions are active.
       const subscribed = messages.whenSubscribed();
       if (subscribed !== undefined) reply.req.socket.cork();
       void subscribed?.then(() => reply.req.socket.uncork());
@@ -121,7 +121,7 @@ export class MessageStreams {
     message: ChannelMessage,
     pattern: Uint8Array | undefined,
   ): Uint8Array {
-    // A message is delivered pattern by pattern, so only the current pattern's events are cached.
+    // A message is delivered to all subscribers of one pattern before the next pattern, so only the current pattern's events are cached.
     const events = this.#events.get(message)?.filter((event) => event.pattern === pattern) ?? [];
     const known = events.find((event) => event.form === form);
     const bytes = known?.bytes ?? form(message, pattern);
@@ -129,7 +129,7 @@ export class MessageStreams {
     return bytes;
   }
 
-  /** Whether the client may subscribe to these channels and patterns, by its current permissions. */
+  /** Whether the client's current permissions allow it to subscribe to these channels and patterns. */
   #areAllowed(reply: ClientReply, { channels, patterns }: Names): boolean {
     const { users } = this.#options.access;
     if (users === undefined) return true;
@@ -151,25 +151,25 @@ function eventOf({ channel, content }: ChannelMessage, pattern: Uint8Array | und
   return Buffer.from(`data: ${JSON.stringify(fields)}\n\n`);
 }
 
-/** A field with the bytes as text, or as `<name>_base64` if they are not UTF-8. */
+/** Returns the JSON field `name` with the bytes as text, or `<name>_base64` if they are not valid UTF-8. */
 function fieldOf(name: string, bytes: Uint8Array): Record<string, string> {
   const text = utf8TextOf(bytes);
   return text === undefined ? { [`${name}_base64`]: encodeBase64(bytes) } : { [name]: text };
 }
 
-/** Throws `BAD_REQUEST`. */
+/** Parses the `channel` and `pattern` parameters of a query string. Throws `BAD_REQUEST`. */
 function namesIn(query: string): Names {
   const channels: Uint8Array[] = [];
   const patterns: Uint8Array[] = [];
   for (const part of query.split('&')) {
     const equals = part.indexOf('=');
     const [name, value] = [part.slice(0, Math.max(equals, 0)), part.slice(equals + 1)];
-    // Forms and libraries encode a space as a plus.
+    // HTML forms and most libraries encode a space as `+`.
     const bytes = percentDecode(value.replaceAll('+', ' '));
     if (name === 'channel') channels.push(bytes);
     else if (name === 'pattern') patterns.push(bytes);
     else if (part !== '') {
-      const text = `"${part.slice(0, 64)}" is not understood; allowed are channel and pattern`;
+      const text = `invalid query parameter "${part.slice(0, 64)}"; expected channel or pattern`;
       throw badRequest(text);
     }
   }

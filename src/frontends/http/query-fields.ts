@@ -1,9 +1,9 @@
-/** The parameters of a query as bytes, since keys need not be text. */
+/** Parses query parameters as bytes, since keys may be binary. */
 
 import { badRequest } from '../../core/errors.ts';
 import { percentDecode } from './kv/key-path.ts';
 
-/** Throws `BAD_REQUEST` for a parameter that is not one of `names`, or is repeated. */
+/** Returns the parameters by name. Throws `BAD_REQUEST` if a parameter is repeated or is not in `names`. */
 export function queryFields<Name extends string>(
   query: string,
   names: readonly Name[],
@@ -15,9 +15,9 @@ export function queryFields<Name extends string>(
     const name = names.find((known) => known === part.slice(0, Math.max(equals, 0)));
     if (name === undefined || fields[name] !== undefined)
       throw badRequest(
-        `"${part.slice(0, 64)}" is not understood; allowed are ${names.join(', ')}, each once`,
+        `invalid or repeated query parameter "${part.slice(0, 64)}"; the valid parameters are ${names.join(', ')}`,
       );
-    // Forms and most libraries encode a space as a plus.
+    // HTML forms and most libraries encode a space as `+`.
     fields[name] = percentDecode(part.slice(equals + 1).replaceAll('+', ' '));
   }
   return fields;

@@ -1,8 +1,8 @@
 /**
  * One route outside `/kv`: its method and path, its required permission, its body schema, and its handler.
  *
- * `operator-routes.ts` lists all of them. Handlers return data and throw `StoreError`, so that limits, headers
- * and the form of errors are the same everywhere.
+ * `operator-routes.ts` lists all of them. Handlers return data and throw `StoreError`, so that limits, headers and the error format are the
+ * same everywhere.
  */
 
 import type { OutgoingHttpHeader } from 'node:http';
@@ -12,44 +12,45 @@ import type { ClientReply } from './connection/client-reply.ts';
 
 /** The arguments of a handler. */
 interface RouteRequest<Body = undefined> {
-  /** The path as it was sent. */
+  /** The raw path, not percent-decoded. */
   readonly path: string;
-  /** The query as it was sent, without its question mark, since keys need not be text. */
+  /** The raw query string, without the `?`. It is not decoded, because keys may be binary. */
   readonly query: string;
   readonly body: Body;
-  /** The exchange itself, for its headers and its user. */
+  /** The underlying HTTP exchange, which gives access to the request headers and the authenticated user. */
   readonly reply: ClientReply;
 }
 
 export interface Answer {
-  /** 200 by default. */
+  /** The HTTP status; 200 by default. */
   readonly status?: number;
   /** The media type of the body; plain text by default. */
   readonly type?: string;
   readonly body?: string | Uint8Array;
-  /** Additional headers, a flat list (name, value, …). */
+  /** Additional headers, as a flat list: name, value, name, value, … */
   readonly headers?: readonly OutgoingHttpHeader[];
 }
 
-/** Undefined if the handler has sent the reply itself. */
+/** A handler's result; undefined if the handler has sent the reply itself. */
 type Answered = Answer | undefined;
 type Handler<Body> = (request: RouteRequest<Body>) => Answered | Promise<Answered>;
 
-/** Routes have no per-key permission. A route that involves keys checks each key in its handler. */
+/** The permissions that a route can require. None is per key: a route that accesses keys must check each key in its handler. */
 export type RoutePermission = Extract<Permission, 'none' | 'user' | 'monitor' | 'admin'>;
 
 export interface Route {
-  /** Such as `GET /health`, or `GET /redis/*` for all paths below; a route for `GET` serves `HEAD` too. */
+  /** The method and path, such as `GET /health`. `GET /redis/*` matches all paths under `/redis/`. A `GET` route also serves `HEAD`. */
   readonly name: `${'GET' | 'POST' | 'PUT' | 'DELETE'} /${string}`;
-  /** The required permission, if the cluster has users. */
+  /** The permission required when authentication is enabled. */
   readonly permission: RoutePermission;
   /** The schema of the JSON body; `bytes` for a raw body, and undefined for a route without a body. */
   readonly body: z.ZodType | 'bytes' | undefined;
-  /** The maximum body size; undefined for the default, which suits bodies without values. */
+  /** The maximum body size in bytes; undefined for the default, which is meant for bodies that carry no stored values. */
   readonly bodyBytesMax: number | undefined;
   /**
-   * The body holds Redis commands. It may have many values, and a number that a double would round arrives as a string. The schema in
-   * `body` is then only documentation, and the handler validates the commands: a schema would allocate an error for every invalid argument.
+   * Whether the body contains Redis commands. Such a body has a higher limit on JSON values, and numbers that would lose precision reach
+   * the handler as strings. The handler validates the commands itself, because a schema would allocate an error for every invalid argument.
+   * The schema in `body` is then only documentation.
    */
   readonly hasCommands?: true;
   readonly handle: Handler<unknown>;
@@ -71,7 +72,7 @@ export function routeWithBody<Body>(
   return { name, permission, body, bodyBytesMax, handle: handle as Handler<unknown> };
 }
 
-/** A route for all users whose JSON holds Redis commands; see `Route.hasCommands`. */
+/** A route, open to every user, whose JSON body contains Redis commands; see `Route.hasCommands`. */
 export function routeWithCommands(
   name: Route['name'],
   body: z.ZodType,

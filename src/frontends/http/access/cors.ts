@@ -1,12 +1,16 @@
 /**
- * CORS for the web pages that `allowedOrigins` in nodes.json names (https://fetch.spec.whatwg.org/#http-cors-protocol).
+ * CORS for the origins listed under `allowedOrigins` in nodes.json (https://fetch.spec.whatwg.org/#http-cors-protocol).
  *
- * No reply has `Access-Control-Allow-Credentials`: such a page sends its own token, and cannot use its visitor's credentials.
+ * Replies never include `Access-Control-Allow-Credentials`. A cross-origin page must therefore send its own token, and cannot use its
+ * visitor's credentials.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 
-/** The origin as browsers send it; undefined for a text with a path, a user or a wildcard. */
+/**
+ * Normalises an origin to the form that browsers send. Returns undefined if `text` is invalid or contains a path, a user name or a
+ * wildcard.
+ */
 export function parseOrigin(text: string): string | undefined {
   const trimmed = text.trim();
   if (!/^[a-z][a-z\d+.-]*:\/\/[^/?#@*\s\\]+\/?$/i.test(trimmed) || !URL.canParse(trimmed)) return undefined;
@@ -15,7 +19,7 @@ export function parseOrigin(text: string): string | undefined {
   return `${protocol}//${host}`;
 }
 
-/** The headers for every reply to this request; undefined unless it comes from an allowed origin. */
+/** The CORS headers to add to any reply to this request; undefined unless the request comes from an allowed origin. */
 export function corsHeadersFor(
   { origin }: IncomingHttpHeaders,
   allowed: readonly string[] | undefined,
@@ -32,7 +36,7 @@ export function preflightHeadersFor(
   if (method !== 'OPTIONS' || headers['access-control-request-method'] === undefined) return undefined;
   return [
     ...['Access-Control-Allow-Methods', 'GET, HEAD, PUT, DELETE, POST'],
-    // A wildcard would not cover `Authorization`.
+    // Echo the requested headers, because a wildcard does not cover `Authorization`.
     ...['Access-Control-Allow-Headers', headers['access-control-request-headers'] ?? '*'],
     ...['Access-Control-Allow-Private-Network', 'true'],
     ...['Access-Control-Max-Age', 600],

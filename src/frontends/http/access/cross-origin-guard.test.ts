@@ -126,7 +126,7 @@ test('a connection that served a non-browser client still refuses a later cross-
   client.send(requestText('GET', '/kv/a', { headers: { 'Accept-Language': 'en' } }));
   const reply = await client.reply();
   assert.equal(reply.status, 403);
-  assert.match(reply.body.toString(), /"test" is not its name; use localhost/);
+  assert.match(reply.body.toString(), /does not recognise the host name "test"; use localhost/);
   client.send(requestText('GET', '/kv/a'));
   assert.equal((await client.reply()).status, 200);
 });

@@ -1,19 +1,23 @@
 /**
- * Refuses cross-origin requests. A browser lets any page send requests to any node that the browser can reach, including a node on
- * the user's own machine.
+ * Refuses cross-origin requests. A browser lets any page send requests to any node that the browser can reach, including a node on the
+ * user's own machine.
  *
- * A browser describes the sender in `Sec-Fetch-Site`, which proxies pass on. It omits that header for plain `http` addresses other
- * than loopback; then `Origin` must match the `Host` header. Neither check stops DNS rebinding, where an attacker points a name at
- * 127.0.0.1, since page and node then share an origin. So a node that listens only on loopback refuses browser requests for unknown
- * host names.
+ * Browsers report whether a request is cross-origin in `Sec-Fetch-Site`, which proxies forward. They omit that header for plain `http` URLs
+ * other than loopback. In that case `Origin` must match the `Host` header.
  *
- * Clients other than browsers send none of these headers, and are not affected.
+ * Neither check stops DNS rebinding, in which an attacker points a host name at 127.0.0.1 so that the page and the node share an origin. A
+ * node that listens only on loopback therefore also refuses browser requests for unknown host names.
+ *
+ * Clients other than browsers send neither `Sec-Fetch-Site` nor `Origin`, and are not affected.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { ErrorReply } from '../connection/error-reply.ts';
 
-/** Why this request is refused; undefined for non-browser clients, typed URLs and the node's own pages. */
+/**
+ * Returns the error for a refused cross-origin request; undefined for non-browser clients, URLs typed by the user, and the node's own
+ * pages.
+ */
 export function foreignPageFault(
   headers: IncomingHttpHeaders,
   /** The node's configured host names if it listens only on loopback; otherwise undefined. */
@@ -21,22 +25,22 @@ export function foreignPageFault(
 ): ErrorReply | undefined {
   const { host = '', origin, 'sec-fetch-site': site } = headers;
   if (site !== undefined) {
-    // `none` is an address that the user typed, or a prefetch that any page can ask for: see `mayBeForged`.
+    // `none` means that the user typed the URL. It is also sent for prefetches, which any page can trigger: see `mayBeForged`.
     if (site === 'same-origin' || site === 'none') return undefined;
     return refused(
-      'a page of another origin may not use this node, unless "allowedOrigins" in nodes.json lists that origin',
+      'cross-origin request refused: to allow it, add its origin to "allowedOrigins" in nodes.json',
     );
   }
   if (origin !== undefined && !isOriginOf(origin, host)) {
     return refused(
-      `the Origin ${quoted(origin)} is not this node (${quoted(host)}), and "allowedOrigins" in nodes.json does not name it`,
+      `the Origin ${quoted(origin)} does not match the Host ${quoted(host)}, and is not listed under "allowedOrigins" in nodes.json`,
     );
   }
   if (loopbackNames === undefined || !mayBeBrowser(headers)) return undefined;
   const name = hostNameOf(`http://${host}`);
   if (name === undefined || isLoopbackName(name) || loopbackNames.includes(name)) return undefined;
   return refused(
-    `this node listens on its own machine only, and ${quoted(host)} is not its name; use localhost`,
+    `this node listens only on loopback, and does not recognise the host name ${quoted(host)}; use localhost`,
   );
 }
 
@@ -50,15 +54,16 @@ export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * Whether a cross-origin page may have caused this `GET` or `HEAD`. An image, a link or a prefetch does not name its page, so this
- * is true for every `GET` or `HEAD` from a browser.
+ * Whether a cross-origin page may have triggered this request. Requests for images, links and prefetches do not identify their page, so
+ * this is true for every `GET` or `HEAD` from a browser. It is false for other methods.
  */
 export function mayBeForged(method: string | undefined, headers: IncomingHttpHeaders): boolean {
   if (method !== 'GET' && method !== 'HEAD') return false;
   const { 'user-agent': agent = '', 'sec-purpose': purpose } = headers;
-  // The `fetch` of Deno sends `Accept-Language` as a browser does.
+  // Deno's `fetch` is not a browser, although it sends `Accept-Language`.
   if (agent.startsWith('Deno/')) return false;
-  // Headless browsers may send no language. PowerShell calls itself Mozilla too, but names no engine.
+  // Headless browsers may omit `Accept-Language`, so also look for a browser engine in `User-Agent`. Matching "Mozilla" would wrongly
+  // include PowerShell.
   return mayBeBrowser(headers) || purpose !== undefined || /Gecko|AppleWebKit|Trident/.test(agent);
 }
 
@@ -69,19 +74,19 @@ export function isLoopbackName(name: string): boolean {
   );
 }
 
-/** A proxy that terminates TLS passes on only the `Host`, so the schemes may differ. */
+/** Whether `origin` matches the `Host` header. The scheme is ignored, because a proxy may have terminated TLS. */
 function isOriginOf(origin: string, host: string): boolean {
   const url = parsed(origin);
   if (url === undefined || url.host === '') return false;
   return url.host === parsed(`${url.protocol}//${host}`)?.host;
 }
 
-/** The host in its shortest spelling, in lower case and without brackets; undefined when there is none. */
+/** The URL's host name in canonical form, in lower case and without brackets; undefined if the URL is invalid. */
 function hostNameOf(url: string): string | undefined {
   return parsed(url)?.hostname.replace(/^\[|\]$|\.$/g, '');
 }
 
-/** `URL.parse`, which Node has only since 20.18. */
+/** A substitute for `URL.parse`, which requires Node 20.18. */
 function parsed(url: string): URL | undefined {
   return URL.canParse(url) ? new URL(url) : undefined;
 }

@@ -3,7 +3,7 @@
  *
  *   Authorization: Basic <base64 of name:password>     people, browsers and most clients
  *   Authorization: Bearer <token>                      programs; the token identifies the user
- *   /redis/get/cart?_token=<token>                     the same for Upstash clients that send no headers
+ *   /redis/get/cart?_token=<token>                     Upstash clients that send no headers
  *
  * A browser that gets a 401 prompts its user, and then sends the name and password with each request.
  */
@@ -21,7 +21,10 @@ import { mayBeForged } from './cross-origin-guard.ts';
 /** The query parameter for a token. */
 export const tokenParameter = '_token';
 
-/** Calls `serve` with the user of a request, now or after a check of its password, or refuses the request. */
+/**
+ * Authenticates a request, then either calls `serve` with its user or sends an error reply. If a password must be verified, this happens
+ * asynchronously.
+ */
 export function admitRequest(
   access: Access,
   users: Users,
@@ -39,7 +42,7 @@ export function admitRequest(
   },
 ): void {
   const { method = '', remoteAddress } = exchange;
-  // Any user may learn that there is no such route.
+  // For an unknown route, any user may receive the 404 or 405.
   const permission = needed ?? 'user';
   if (permission === 'none') return serve(undefined);
 
@@ -47,9 +50,9 @@ export function admitRequest(
     if (user !== undefined && isAllowed(user, permission, keysOf(target))) return serve(user);
     // These paths contain keys and values, so only their prefix is logged.
     const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
-    const reason = `${method} ${needed === undefined ? 'of no page' : path} without permission`;
+    const reason = `${method} ${needed === undefined ? '(unknown route)' : path} without permission`;
     access.refused({ user: user?.name, address: remoteAddress, reason });
-    // An unauthenticated client gets 401, since it may have credentials with the permission.
+    // Send 401 rather than 403 to an unauthenticated client, since logging in may give it the permission.
     if (user === undefined || user === users.anonymous) return refuseUndone(exchange, loginWanted);
     refuseUndone(exchange, {
       code: 'PERMISSION_DENIED',
@@ -73,9 +76,9 @@ export function admitRequest(
 }
 
 /**
- * Whether an admitted request has a token that no cross-origin page can have supplied. A browser adds a name and password
- * automatically, but never a `Bearer` header, which a page can send only after a preflight. Any page can put a token into a URL, so
- * such a token counts only if the cluster has users and the token was verified.
+ * Whether an authorised request carries a token that a cross-origin page could not have supplied. Browsers add Basic credentials
+ * automatically, but never a `Bearer` header, and a page can set that header only after a preflight. Any page can put a token in a URL, so
+ * a URL token qualifies only if authentication is enabled and the token was verified.
  */
 export function hasExplicitToken(
   { requestHeaders, user }: Pick<KeyExchange, 'requestHeaders' | 'user'>,
@@ -97,13 +100,13 @@ function authorizationOf({ method, requestHeaders }: KeyExchange, target: Reques
 }
 
 const lacks: Readonly<Record<Permission, string>> = {
-  none: 'may not do this',
-  user: 'may not do this',
+  none: 'may not make this request',
+  user: 'may not make this request',
   read: 'may not read this key',
   write: 'may not write this key',
-  script: 'may not do this',
-  monitor: 'may not see node statistics, which need the monitor permission',
-  admin: 'may not do this, which needs the admin permission',
+  script: 'may not make this request',
+  monitor: 'needs the monitor permission to view node statistics',
+  admin: 'needs the admin permission for this request',
 };
 
 const loginWanted: ErrorReply = {
@@ -119,7 +122,7 @@ function refusalOf(login: Exclude<Login, { readonly kind: 'known' }>): ErrorRepl
       return {
         code: 'LOGIN_BLOCKED',
         message:
-          'too many wrong passwords came from this address; ' +
+          'too many failed logins from this address; ' +
           `try again in ${Math.ceil(login.waitMs / 1_000)} seconds`,
       };
     case 'busy':

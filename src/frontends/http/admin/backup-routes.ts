@@ -1,11 +1,11 @@
 /**
  * Routes that copy this node's store, for `mini-dynamo backup`.
  *
- *   POST   /debug/backup                         starts a copy; `GET` reports its progress and its files.
+ *   POST   /debug/backup                         starts a copy; `GET` reports its progress and files.
  *                                                With `?moment=common` it waits for the other nodes (consistent-cut.ts)
- *   GET    /debug/backup/file?copy=&path=&from=  a chunk of a file of the copy; empty at the end
+ *   GET    /debug/backup/file?copy=&path=&from=  reads a chunk of one file; empty at end of file
  *   DELETE /debug/backup?copy=                   removes the copy
- *   POST   /debug/backup/done                    records that a cluster-wide backup has finished, for the metric
+ *   POST   /debug/backup/done                    records the time of a finished cluster backup, for `/metrics`
  *
  * A copy holds every write that was acknowledged before the copy was requested.
  */
@@ -50,7 +50,7 @@ const fileQuery = z.strictObject({
 });
 
 export function backupRoutes(node: NodeApi, copies: CopiesOfStore): readonly Route[] {
-  const job = new MaintenanceJob<CopyOfStore>('copy for a backup');
+  const job = new MaintenanceJob<CopyOfStore>('backup copy');
   const { operator } = node;
   const moment = copiesWithOthers(operator) ? new CommonMoment(operator) : undefined;
   const copyJson = ({ name, folder, files }: CopyOfStore): Record<string, unknown> => ({

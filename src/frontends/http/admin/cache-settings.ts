@@ -4,15 +4,15 @@ import type { CacheLimit } from '../../../core/caches/cache-limits.ts';
 import { badRequest } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 
-/** Sets the limits, and returns `cachesJson`. */
+/** Sets the cache limits, and returns the new status in the format of `cachesJson`. */
 export async function changeCaches(node: NodeApi, limits: readonly CacheLimit[]): Promise<object> {
   const caches = node.caches;
-  if (caches === undefined) throw badRequest('this node keeps no caches');
+  if (caches === undefined) throw badRequest('this node does not support cache limits');
   await caches.set(limits);
   return cachesJson(node);
 }
 
-/** Sizes are cluster-wide, and count each key once. */
+/** The limits, usage and evictions of the caches, as JSON. Sizes are cluster-wide and count each key once, regardless of replication. */
 export function cachesJson(node: NodeApi): object {
   const { caches = [], goneKeys = 0, goneBytes = 0 } = node.caches?.status() ?? {};
   return {

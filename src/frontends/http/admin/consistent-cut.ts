@@ -2,14 +2,14 @@
  * Makes the backup copies of several nodes end at one consistent point. No multi-key transaction commits at that point, so a backup
  * contains each transaction completely or not at all (replica/transactions/ledger-freeze.ts).
  *
- *   POST /debug/backup/moment  {"to":"meet"}     whether this node has copied all but the log's tail
+ *   POST /debug/backup/moment  {"to":"meet"}     reports whether this node has copied everything except the log's tail
  *                              {"to":"hold"}     pauses transaction commits
- *                              {"to":"mark"}     the copy ends here, unless another "mark" request follows
- *                              {"to":"release"}  resumes commits; false if they had resumed already
+ *                              {"to":"mark"}     marks the current log position as the end of the copy
+ *                              {"to":"release"}  resumes commits; returns false if the pause had already ended
  *                              {"to":"finish"}   completes the copy, up to the position of the last "mark"
  *
- * Each request goes to all nodes before the next request is sent. The pause expires after `?hold_ms=`, in case the backup command
- * has died.
+ * The backup command sends each request to all nodes before it sends the next. In case the command crashes, the pause expires after the
+ * time given in `?hold_ms=`.
  */
 
 import { StoreError } from '../../../core/errors.ts';
@@ -23,10 +23,10 @@ export class CommonMoment {
   readonly #operator: CopiesWithOthers;
   #mark: (() => void) | undefined;
   #finish: () => void = () => undefined;
-  /** Set by `finish`, which may arrive before this node's copy is ready. The copy then does not wait. */
+  /** Whether the `finish` request has arrived. If it arrives before this node's copy is ready, the copy completes without waiting. */
   #isOver = false;
   #release: () => boolean = () => false;
-  /** Aborts the copy if the backup command stops sending requests. */
+  /** A timer that aborts the copy if the backup command stops sending requests. */
   #silence: NodeJS.Timeout | undefined;
 
   constructor(operator: CopiesWithOthers) {

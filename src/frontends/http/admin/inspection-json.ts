@@ -8,7 +8,7 @@ import type { StoredRecord, VersionDigest } from '../../../core/record/record.ts
 import { encodeBase64, keyFieldsOf } from '../../values/json-key.ts';
 import { shapeOf } from '../../values/value-shape.ts';
 
-/** A version without its value. */
+/** A version's metadata as JSON, without its value. */
 export function digestJsonOf(digest: VersionDigest): Record<string, unknown> {
   const { dot, tombstone, expiresAtMs, checksum } = digest;
   return {
@@ -22,7 +22,7 @@ export function digestJsonOf(digest: VersionDigest): Record<string, unknown> {
   };
 }
 
-/** A whole record. */
+/** A record as JSON, with its key, value and metadata. */
 export function recordJsonOf(record: StoredRecord): Record<string, unknown> {
   const { contentType, value, isTree } = record.version;
   return {
@@ -30,7 +30,7 @@ export function recordJsonOf(record: StoredRecord): Record<string, unknown> {
     value: encodeBase64(value),
     ...digestJsonOf(record.version),
     ...(contentType === '' ? {} : { content_type: contentType }),
-    // The value is then the root of a tree, and the rest of the collection is in separate pages.
+    // For a large collection, `value` is only the root of a tree. The rest is stored in separate pages.
     ...(isTree === true ? { is_tree: true, collection: shapeOf(record.version) } : {}),
   };
 }

@@ -1,9 +1,9 @@
 /**
  * `POST /internal/get`, `/internal/put` and `/internal/keys`: the records on this node's own disk, as JSON.
  *
- * These routes never contact another node, so an operator can see which replica holds which record. A put merges a record with the
- * caller's timestamp, like any other record, so it cannot replace a newer version. A timestamp too far ahead of the clock is
- * refused, since it would hide later writes. A hint is stored only for a member of the cluster.
+ * These routes never contact another node, so an operator can see which replica holds which record. A put uses the caller's timestamp and
+ * is merged like any other write, so it cannot replace a newer version. A timestamp too far ahead of the clock is refused, since it would
+ * hide later writes. To store the record as a hint, set `hint_for` to the id of a cluster member.
  */
 
 import * as z from 'zod';
@@ -19,7 +19,7 @@ import { json, routeWithBody, type Route } from '../route.ts';
 const wallMs = wholeNumber(0, 2 ** 48 - 1);
 const recordBody = z.strictObject({
   ...keyFields,
-  // Clients of the Go demo send null as the value of a deleted key.
+  // Clients of the original Go demo send null as the value of a deleted key.
   value: z.string().nullable().exactOptional(),
   ts: wallMs,
   counter: wholeNumber(0, 0xffff).exactOptional(),

@@ -1,37 +1,37 @@
-/** Validates members that ask to join, and assigns their zones. */
+/** Validates the members in a request to join the cluster, and assigns their zones. */
 
 import { isNodeId, type NodeId } from '../../../core/config.ts';
 import { badRequest } from '../../../core/errors.ts';
 import type { ClusterMember, ClusterRecord } from '../../../core/ring/cluster-record.ts';
 
-/** Carries the highest compatibility level that a joining node supports. */
+/** The header that carries the highest compatibility level that a joining node supports. */
 export const spokenLevelHeader = 'x-mini-dynamo-level';
 
-/** Carries the cluster id of a member that rejoins to announce a new address. */
+/** The header that carries the cluster id, sent by a member that rejoins to announce a new address. */
 export const clusterIdHeader = 'x-mini-dynamo-cluster';
 
 /** Throws `BAD_REQUEST` if the joining node belongs to another cluster. */
 export function checkCluster({ id }: ClusterRecord, claimed: string | readonly string[] | undefined): void {
   if (claimed === undefined || claimed === id) return;
-  const here = id === undefined ? 'one that has no id yet' : `cluster ${id}`;
+  const here = id === undefined ? 'a cluster that has no id yet' : `cluster ${id}`;
   throw badRequest(
-    `its data directory belongs to cluster ${String(claimed)}, and this is ${here}: check the address after --join, or join ` +
+    `the joining node's data directory belongs to cluster ${String(claimed)}, but this is ${here}: check the address after --join, or join ` +
       'with an empty data directory',
   );
 }
 
-/** A member as `POST /cluster/members` describes it. */
+/** A member, as given in the body of `POST /cluster/members`. */
 export interface JoiningMember {
   readonly id: string;
   readonly address: string;
   readonly clients?: string;
   readonly zone?: string;
   readonly weight?: number;
-  /** The node that this worker belongs to. */
+  /** If the member is one of several workers of a node, the id of that node. */
   readonly node?: string;
 }
 
-/** Throws `BAD_REQUEST` or `ID_IN_USE`. */
+/** Validates the joining members and fills in their defaults. Throws `BAD_REQUEST`. */
 export function joiningMembers(
   record: ClusterRecord,
   joining: readonly JoiningMember[],
@@ -67,14 +67,15 @@ function refuseAddress(
   if (port < 1 || port > 65_535) throw badRequest(`${address} must have a port from 1 to 65535`);
   const holder = members.find((member) => member.address === address || member.clients === address);
   if (holder === undefined || holder.id === id || (node !== undefined && holder.node === node)) return;
-  // Members that restart may get each other's addresses.
+  // An existing member may take over the address of a member that is down, since restarts can reassign addresses.
   if (isDown(holder.id) && members.some((member) => member.id === id)) return;
   throw badRequest(`${address} is the address of ${holder.id}: give ${id} another address`);
 }
 
 /**
- * Replicas of a key go to different zones. If every member's zone is its own node id, the new node's zone is its id too. If operators have
- * named the zones, they must name the new node's zone too.
+ * Chooses the zone of a new member that did not specify one. (Replicas of a key are placed in different zones.) If every existing member
+ * uses its node id as its zone, the new member does the same. If the operator has named the zones, throws `BAD_REQUEST` to ask for the new
+ * member's zone.
  */
 function zoneFor(
   { members }: ClusterRecord,
@@ -85,7 +86,7 @@ function zoneFor(
   if (members.every(({ zone }) => zone !== '')) {
     const zones = [...new Set(members.map(({ zone }) => zone))].toSorted().join(', ');
     throw badRequest(
-      `the members of this cluster have zones (${zones}): give the zone of ${node} with --zone`,
+      `the members of this cluster have zones (${zones}): specify the zone of ${node} with --zone`,
     );
   }
   if (joining.length === 1) return '';

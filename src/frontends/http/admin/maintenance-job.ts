@@ -13,12 +13,12 @@ export class MaintenanceJob<Report> {
   #report: Report | undefined;
   #error = '';
 
-  /** `name` describes the task in messages. */
+  /** `name` is the kind of task, as used in error messages. */
   constructor(name: string) {
     this.#name = name;
   }
 
-  /** The number of the task since the node started; 0 before the first. */
+  /** The sequence number of the latest task since the node started; 0 if none has run. */
   get number(): number {
     return this.#number;
   }
@@ -27,12 +27,12 @@ export class MaintenanceJob<Report> {
     return this.#state;
   }
 
-  /** The latest progress, or the result. */
+  /** The task's latest progress report, or its result once it has finished. */
   get report(): Report | undefined {
     return this.#report;
   }
 
-  /** The reason for the failure; empty otherwise. */
+  /** The error message if the task failed; otherwise empty. */
   get error(): string {
     return this.#error;
   }

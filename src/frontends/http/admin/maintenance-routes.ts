@@ -1,10 +1,10 @@
 /**
- * Maintenance on an operator's request. `POST /debug/repair`, `/debug/scrub` and `/debug/compact` start
- * a task and answer at once; `GET` of the same path returns its progress and result.
+ * Routes for manual maintenance. `POST /debug/repair`, `/debug/scrub` and `/debug/compact` start a task and reply immediately; `GET` on the
+ * same path returns its progress and result.
  *
- * A repair compares records with every other replica that is up, in both directions, even where the Merkle hashes
- * already match. `{}` covers all partitions, `{"partition": 5}` or `{"key": "cart/1"}` covers a single partition.
- * Only one task of each kind runs at a time.
+ * A repair compares records with every other replica that is up, in both directions, even where the Merkle hashes already match. The body
+ * `{}` repairs all partitions; `{"partition": 5}` or `{"key": "cart/1"}` repairs a single partition. Only one task of each kind runs at a
+ * time.
  */
 
 import * as z from 'zod';
@@ -72,7 +72,7 @@ export function jobJson<Report>(
   return { number, state, error, ...(report === undefined ? {} : reportJson(report)) };
 }
 
-/** The progress of a repair with each other replica. */
+/** The progress of a repair as JSON, with one entry per peer replica. */
 function repairJson(report: RepairReport): Record<string, unknown> {
   return {
     ok: report.peers.every((peer) => peer.state === 'done'),

@@ -142,11 +142,7 @@ test('an invalid body is refused with its field, and other errors with their rea
     ['members', members({ id: 'n4', address: '127.0.0.1:9002' }), /127\.0\.0\.1:9002 is the address of n2/],
     ['members', members({ ...n4, size: 3 }), /^members\.0\.size: unknown field$/],
     ['wishes', wishes({ id: 'n1' }), /^wishes\.0: must have a field besides id$/],
-    [
-      'wishes',
-      wishes({ id: 'n1', go: 'away' }),
-      /^wishes\.0\.go: must be equal to one of .*: leave, remove$/,
-    ],
+    ['wishes', wishes({ id: 'n1', go: 'away' }), /^wishes\.0\.go: must be one of: leave, remove$/],
     ['wishes', wishes({ id: 'n1', weight: 0 }), /^wishes\.0\.weight: must be > 0$/],
     ['wishes', wishes({ id: 'n9', go: 'leave' }), /^n9 is not a member \(n1, n2, n3\)$/],
     ['wishes', wishes({ id: 'n1', replaced_by: 'n2' }), /n2 can't replace n1/],
@@ -155,11 +151,11 @@ test('an invalid body is refused with its field, and other errors with their rea
       wishes({ id: 'n1', go: 'leave' }, { id: 'n2', go: 'leave' }),
       /1 members would stay.*: add new members first$/,
     ],
-    ['settings', {}, /must name a setting$/],
+    ['settings', {}, /must contain at least one setting$/],
     ['settings', { siblings: ['cart/', 'cart/a'] }, /^siblings\.1: must not begin with siblings\[0\]/],
     ['settings', { siblings: [''] }, /^siblings\.0: must be a key prefix/],
     ['settings', { n: 5 }, /n: unknown field/],
-    ['apply', { version: '2' }, /^version: must be integer$/],
+    ['apply', { version: '2' }, /^version: must be an integer$/],
     ['cancel', { now: true }, /^now: unknown field$/],
   ];
   for (const [route, body, message] of refused) {
@@ -214,7 +210,7 @@ test('lost members are given up without a vote, if the loss is accepted', async 
   const members = ['n2', 'n3'];
   const refused = await ask(harness, 'POST', '/cluster/give-up', { members });
   assert.equal(refused.status, 400);
-  assert.match(refused.body.message, /^without n2, n3 writes may be lost in partitions 0, 1, .* and 8 more/);
+  assert.match(refused.body.message, /^without n2, n3, writes may be lost in partitions 0, 1, .* and 8 more/);
   const accepted = await ask(harness, 'POST', '/cluster/give-up', { members, accept_loss: true });
   assert.equal(accepted.status, 202);
   assert.equal(

@@ -1,9 +1,9 @@
 /**
  * `/cluster`: membership and partition ownership, and online changes to both.
  *
- * An operator stages membership changes ("wishes"), `GET /cluster/plan` shows which partitions they would move, and `POST
- * /cluster/apply` starts exactly that plan. The reply to a change is 202 with the new version of the cluster record (the agreed membership
- * and settings). The change completes automatically, however long the data takes to move; `GET /cluster` reports its progress.
+ * An operator first stages membership changes, which the API calls "wishes". `GET /cluster/plan` shows which partitions they would move,
+ * and `POST /cluster/apply` starts exactly that plan. The reply to a change is 202 with the new version of the cluster record (the agreed
+ * membership and settings). The change completes automatically, however long the data takes to move; `GET /cluster` reports its progress.
  *
  * The workers of a node join and leave together: a staged change for the node applies to all its workers.
  */
@@ -34,13 +34,13 @@ import { errorReplyOf, httpStatusOf } from '../connection/error-reply.ts';
 import { checkCluster, clusterIdHeader, joiningMembers, spokenLevelHeader } from './joining-members.ts';
 import { json, route, routeWithBody, type Answer, type Route } from '../route.ts';
 
-/** The settings and requirements for a joining node, besides the cluster record. */
+/** The settings and requirements that a joining node receives in addition to the cluster record. */
 export interface JoinTerms {
-  /** The settings that all nodes share, as fields of a nodes file. */
+  /** The settings shared by all nodes, in the format of nodes.json. */
   readonly settings: Readonly<Record<string, unknown>>;
-  /** Whether peers require a certificate. */
+  /** Whether internode connections require a TLS certificate. */
   readonly needsCertificate: boolean;
-  /** Whether the joining node needs the nodes file, because it configures users or client TLS. */
+  /** Whether the joining node must have the cluster's nodes.json. This is required when that file configures users or client TLS. */
   readonly needsNodesFile: boolean;
 }
 
@@ -94,7 +94,7 @@ const settingsBody = z
     homes: z.record(z.string().max(limits.keyBytesMax), z.string()).exactOptional(),
     accept_loss: z.boolean().exactOptional(),
   })
-  .refine((fields) => Object.keys(fields).length > 0, 'must name a setting');
+  .refine((fields) => Object.keys(fields).length > 0, 'must contain at least one setting');
 const applyBody = z.strictObject({ version: wholeNumber(1), accept_loss: z.boolean().exactOptional() });
 const giveUpBody = z.strictObject({
   members: z.array(id).min(1).max(limits.membersMax),
@@ -174,15 +174,16 @@ export function membersRoutes({
 }
 
 /**
- * Throws `BAD_REQUEST` if a new node does not support the cluster's compatibility level. The level is sent in a header, because
- * releases without compatibility levels refuse unknown fields. Those releases send no level.
+ * Throws `BAD_REQUEST` if a new node does not support the cluster's compatibility level. The node sends its level in a header, because
+ * releases that predate compatibility levels reject unknown body fields. A node on such a release sends no header, and is assumed to be at
+ * `firstLevel`.
  */
 function checkLevel({ level }: ClusterRecord, reply: ClientReply): void {
   const speaks = Number(reply.requestHeaders[spokenLevelHeader] ?? firstLevel);
   if (speaks >= level) return;
   throw badRequest(
     `the new node runs an earlier version, which supports up to compatibility level ${speaks}, but this cluster is at level ${level}: ` +
-      'install the same version as the members on the new node',
+      'upgrade the new node to the version that the members run',
   );
 }
 
@@ -196,13 +197,15 @@ function checkTerms(terms: JoinTerms, fields: z.infer<typeof joinBody>): void {
   }
   if (terms.needsNodesFile && fields.has_nodes_file !== true) {
     throw badRequest(
-      'this cluster has users, or uses TLS with clients: start the new node with the nodes file of the ' +
+      'this cluster uses authentication or client TLS: start the new node with the same nodes file as the ' +
         'members (--config), so that it enforces the same access rules',
     );
   }
 }
 
-/** Runs a cluster change and replies with 202. 409 means that the cluster has changed meanwhile, or a change is in progress. */
+/**
+ * Runs a cluster change and replies with 202. Replies with 409 if the cluster was changed concurrently or another change is in progress.
+ */
 export async function answerChange(
   reply: ClientReply,
   change: () => Promise<object>,
@@ -218,7 +221,9 @@ export async function answerChange(
   }
 }
 
-/** Throws `BAD_REQUEST` if the remaining replicas of some partition may lack writes. */
+/**
+ * Throws `BAD_REQUEST` if, without the `lost` members, some partition has too few replicas to be sure of holding every acknowledged write.
+ */
 function refuseLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: QuorumSettings): void {
   const partitions = owners.flatMap((owning, partition) => {
     const left = owning.filter((owner) => !lost.includes(owner)).length;
@@ -226,7 +231,7 @@ function refuseLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: 
   });
   if (partitions.length === 0) return;
   throw badRequest(
-    `without ${lost.join(', ')} writes may be lost in partitions ${namedPartitions(partitions)}: start them, or accept the loss`,
+    `without ${lost.join(', ')}, writes may be lost in partitions ${namedPartitions(partitions)}: start those nodes, or accept the loss`,
   );
 }
 
@@ -234,7 +239,10 @@ function versionOf({ version }: ClusterRecord): { readonly version: number } {
   return { version };
 }
 
-/** Expands staged changes to all workers of the named nodes. Throws `BAD_REQUEST`; unknown ids are refused later. */
+/**
+ * Expands staged changes to all workers of the named nodes. Throws `BAD_REQUEST`. Unknown ids are passed through, and rejected when the
+ * changes are staged.
+ */
 function wishesOf(
   record: ClusterRecord,
   wishes: readonly WishFields[],
@@ -248,12 +256,12 @@ function wishesOf(
       const successors = successor === undefined ? [] : workersOf(record, successor);
       if (successor !== undefined && successors.length !== workers.length) {
         throw badRequest(
-          `${name} has ${workers.length} workers and ${successor} has ${successors.length}: a replacement needs the same number`,
+          `${name} has ${workers.length} workers and ${successor} has ${successors.length}: a replacement node must have the same number of workers`,
         );
       }
       return workers.map((worker, index): [NodeId, MemberWish] => {
         const replacedBy = successors[index];
-        // Only a member that is up can hand over its data.
+        // A replaced member leaves gracefully if it is up. Otherwise it cannot hand over its data, and is removed.
         const going = go ?? (replacedBy === undefined ? undefined : isAlive(worker) ? 'leave' : 'remove');
         if (going === 'leave' && !isAlive(worker) && record.members.some((member) => member.id === worker)) {
           throw badRequest(
@@ -273,7 +281,7 @@ function workersOf({ members, removed = [] }: ClusterRecord, name: string): read
   const named = members.find((member) => member.id === name);
   if (named?.node !== undefined && named.node !== named.id) {
     throw badRequest(
-      `${name} is a worker of ${named.node}: name ${named.node}, since its workers join and leave together`,
+      `${name} is a worker of ${named.node}: specify ${named.node} instead, since its workers join and leave together`,
     );
   }
   // Include removed members, since an operator can still declare them permanently lost (`/cluster/give-up`).
@@ -326,7 +334,7 @@ function clusterJson(
   };
 }
 
-/** The current cluster-wide settings, in the format of a nodes file. */
+/** The current cluster-wide settings, in the format of nodes.json. Values in the cluster record override the configured ones. */
 function withAgreed(
   { siblings, groups, ...others }: JoinTerms['settings'],
   { settings }: ClusterRecord,
@@ -341,7 +349,7 @@ function withAgreed(
   };
 }
 
-/** The effective settings, and which of them are stored in the cluster record. The rest come from nodes files. */
+/** The effective settings, and which of them are stored in the cluster record. The others come from each node's nodes.json. */
 function settingsJson({ record, settings }: Pick<MembersApi, 'record' | 'settings'>): object {
   return {
     settings: { siblings: siblingsJson(settings.siblings), groups: settings.groups },
@@ -394,13 +402,16 @@ function planJson(node: NodeApi): object {
   };
 }
 
-/** The average size of a partition on this node's disk; undefined if the node owns no partition. */
+/** The average size in bytes of a partition on this node's disk; undefined if the node owns no partition. */
 function partitionBytes(node: NodeApi): number | undefined {
   const own = node.ring().partitionsPerNode.find((owner) => owner.id === node.id)?.partitions ?? 0;
   return own === 0 ? undefined : node.storage().liveBytes / own;
 }
 
-/** Counts the partitions that get several new owners at once. Requests for them may have to wait until the data has arrived. */
+/**
+ * Counts the partitions to which the plan adds more than one new owner. Requests for those partitions may have to wait until the data has
+ * been transferred.
+ */
 function crowdedIn({ owners }: ClusterRecord, plan: Plan): number {
   return plan.owners.filter(
     (after, partition) => after.filter((owner) => owners[partition]?.includes(owner) !== true).length > 1,

@@ -12,7 +12,7 @@ import { wholeNumber } from '../checked-input.ts';
 import { answerChange } from './members-routes.ts';
 import { json, route, routeWithBody, type Route } from '../route.ts';
 
-const name = z.string().refine(isNodeId, 'must have 1 to 64 letters, digits, _ or -');
+const name = z.string().refine(isNodeId, 'must consist of 1 to 64 letters, digits, _ or -');
 const texts = z.array(z.string());
 const nodes = z
   .array(
@@ -24,7 +24,7 @@ const nodes = z
   .min(1)
   .max(2 * limits.membersMax);
 
-/** A cluster's description in `GET /cluster/regions`, which another region needs to link to it. */
+/** The schema of a cluster's `offer` in `GET /cluster/regions`: the details that another region needs in order to link to the cluster. */
 export const offerFields = {
   id: z.string().refine(isClusterId, 'must have 32 hexadecimal digits').exactOptional(),
   founding: wholeNumber(0),
@@ -68,7 +68,7 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
         const { is_empty: isEmpty, ...meeting } = body;
         if ((node.caches?.settings.caches.length ?? 0) > 0) {
           throw badRequest(
-            `${meeting.here} has caches, whose evictions would not reach the other region: remove the cache limits first`,
+            `${meeting.here} has cache limits, and evictions are not replicated between regions: remove the cache limits first`,
           );
         }
         const { version } = await regions.meet({ ...meeting, isEmpty });
@@ -101,7 +101,10 @@ function otherJson(region: FollowedRegion): object {
   };
 }
 
-/** -1 until the region has caught up once; null if no node has reported the lag. */
+/**
+ * A replication lag in milliseconds, as JSON: -1 until the region has caught up for the first time, and null if no node has reported the
+ * lag.
+ */
 function ageJson(ms: number | undefined): number | null {
   if (ms === undefined) return null;
   return ms === Infinity ? -1 : Math.round(ms);

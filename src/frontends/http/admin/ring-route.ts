@@ -10,7 +10,7 @@ export function ringRoute(node: RingSource): Route {
   return route('GET /ring', 'user', () => json(ringForClients(node)));
 }
 
-/** The workers of a node share one address. */
+/** Builds the body of `GET /ring`. The workers of a node share one address, so they appear as one entry. */
 export function ringForClients({ id, members }: RingSource): Ring {
   const { record, settings } = members;
   const addresses = [...new Set(record.members.map(({ clients }) => clients))];

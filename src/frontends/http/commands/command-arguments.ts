@@ -1,4 +1,4 @@
-/** Checks the Redis commands of a JSON body, and converts their arguments to bytes. Yields to the event loop on long lists. */
+/** Validates the Redis commands in a JSON body, and converts their arguments to bytes. Yields to the event loop on long lists. */
 
 import { clientLimits } from '../../client-limits.ts';
 import { TimeSlices } from '../../time-slices.ts';
@@ -6,15 +6,15 @@ import { TimeSlices } from '../../time-slices.ts';
 /** The arguments of a command, or an error message if the command is invalid. */
 export type ParsedCommand = readonly Buffer[] | string;
 
-/** The arguments that a route takes. */
+/** The argument types that a route accepts. */
 export interface ArgumentForm {
-  /** The text after "it must be" in the error for an invalid argument. */
+  /** Describes the accepted types. In error messages it follows "it must be". */
   readonly allowed: string;
-  /** The bytes of a value that is neither a string nor a number; undefined if it is not allowed. */
+  /** Converts a value that is neither a string nor a number to bytes; undefined if its type is not accepted. */
   readonly otherBytes: (value: unknown) => Buffer | undefined;
 }
 
-/** An invalid command costs no more than a valid one, and does not affect the others. */
+/** Parses each command independently. An invalid command produces an error string, and costs no more to process than a valid one. */
 export async function parseCommands(
   commands: readonly unknown[],
   form: ArgumentForm,
@@ -31,7 +31,7 @@ export async function parseCommands(
   return parsed;
 }
 
-const tooMany = `a command has at most ${clientLimits.redisArgumentsMax} arguments`;
+const tooMany = `a command may have at most ${clientLimits.redisArgumentsMax} arguments`;
 
 async function parseArguments(
   command: readonly unknown[],

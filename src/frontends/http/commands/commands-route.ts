@@ -1,7 +1,7 @@
 /**
  * `POST /commands`: Redis commands for HTTP-only clients, such as the console.
  *
- *   {"commands":[["HSET","user:1","name","Ada"],["HGETALL","user:1"]]}      {"replies":[1,["name","Ada"]]}
+ *   {"commands":[["HSET","user:1","name","Ada"],["HGETALL","user:1"]]}      → {"replies":[1,["name","Ada"]]}
  */
 
 import * as z from 'zod';
@@ -25,7 +25,7 @@ import { json, jsonType, route, routeWithCommands, type Route } from '../route.t
 function bodyOf<Command extends z.ZodType>(command: Command) {
   return z.strictObject({
     commands: z.array(command).min(1).max(1_000),
-    /** One transaction, as between `MULTI` and `EXEC`. */
+    /** Whether to run the commands as one transaction, like `MULTI` … `EXEC`. */
     together: z.boolean().exactOptional(),
   });
 }
@@ -56,7 +56,7 @@ export function commandsRoutes(
       if (typeof command === 'string') throw badRequest(`commands.${at}: ${command}`);
       return command;
     });
-    // The client's deadline has passed, and it may have retried through another node.
+    // Do not run the commands after the client's deadline, since it may already have retried through another node.
     if (wallNow() > (reply.waitsUntilMs ?? Infinity)) throw new StoreError(tooLate.code, tooLate.message);
     const replies = await redis.run({ calls, areTogether, user: reply.user, address: reply.remoteAddress });
     return { type: jsonType, body: await bytesOfJson(fieldJson('replies', arrayJson(eachReply(replies)))) };

@@ -1,6 +1,6 @@
 /**
- * Converts replies from RESP2 to JSON, piece by piece. Building objects and one JSON string instead could take many times the size of the
- * replies on the heap, and stall the node.
+ * Converts RESP2 replies to JSON incrementally. Building objects and then one JSON string could use many times the size of the replies in
+ * heap memory, and stall the node.
  *
  * An integer beyond 2^53 becomes a string, since most JSON parsers would round it.
  */
@@ -18,11 +18,11 @@ export interface ReplyForm {
   readonly error: (text: Buffer) => JsonPieces;
 }
 
-/** A multiple of three, so that pieces in base64 can be joined. */
+/** The chunk size for encoding large strings. It is a multiple of three, so that base64 chunks can be concatenated without padding. */
 const pieceBytes = 48 * 1024;
 const carriageReturn = 0x0d;
 
-/** Reads replies one after the other. */
+/** Reads RESP2 replies sequentially from a buffer. */
 export class ReplyReader {
   readonly #bytes: Buffer;
   #at = 0;
@@ -35,19 +35,22 @@ export class ReplyReader {
     return this.#at >= this.#bytes.length;
   }
 
-  /** The first character of the next reply, such as `-` for an error. */
+  /** The type marker of the next reply, such as `-` for an error. */
   get nextType(): string {
     return String.fromCharCode(this.#bytes[this.#at] ?? 0);
   }
 
-  /** Reads the first line of the next reply, without its type. After an array's first line, its items are the next replies. */
+  /**
+   * Reads the first line of the next reply, without its type marker. For an array this consumes only the header, so its elements are read
+   * next.
+   */
   line(): Buffer {
     const [start, end] = [this.#at + 1, this.#bytes.indexOf(carriageReturn, this.#at)];
     this.#at = end < 0 ? this.#bytes.length : end + 2;
     return this.#bytes.subarray(start, end);
   }
 
-  /** Reads the next reply. A script can nest arrays deeply, so there is no recursion. */
+  /** Reads the next reply as JSON. It uses no recursion, because a script can return deeply nested arrays. */
   *json(form: ReplyForm): JsonPieces {
     /** The number of items still to be read in each open array. */
     const lacking: number[] = [];
@@ -82,7 +85,7 @@ export class ReplyReader {
   }
 }
 
-/** Bytes as a string. Those that are not UTF-8 become U+FFFD. */
+/** Encodes bytes as a JSON string. Invalid UTF-8 sequences become U+FFFD. */
 export function textJson(bytes: Buffer): JsonPieces {
   if (bytes.length <= pieceBytes) return [JSON.stringify(bytes.toString())];
   const decoder = new StringDecoder();
@@ -95,7 +98,7 @@ export function base64Json(bytes: Buffer): JsonPieces {
   return stringInPieces(bytes, (piece) => piece.toString('base64'));
 }
 
-/** An object with one field. */
+/** Encodes a JSON object with a single field. */
 export function* fieldJson(name: string, value: JsonPieces): JsonPieces {
   yield `{"${name}":`;
   yield* value;
@@ -112,13 +115,13 @@ export function* arrayJson(items: Iterable<JsonPieces>): JsonPieces {
   yield before === '[' ? '[]' : ']';
 }
 
-/** The form of `/commands`: bytes that are not UTF-8 are `{"base64":"…"}`, and errors `{"error":"…"}`. */
+/** The encoding used by `/commands`: a string that is not valid UTF-8 becomes `{"base64":"…"}`, and an error becomes `{"error":"…"}`. */
 export const losslessForm: ReplyForm = {
   string: (bytes) => (isUtf8(bytes) ? textJson(bytes) : fieldJson('base64', base64Json(bytes))),
   error: (text) => fieldJson('error', textJson(text)),
 };
 
-/** Joins the pieces outside the heap, and yields to the event loop meanwhile. */
+/** Concatenates the pieces into an off-heap buffer, yielding to the event loop periodically. */
 export async function bytesOfJson(pieces: JsonPieces): Promise<Buffer> {
   const slices = new TimeSlices();
   const chunks: Buffer[] = [];

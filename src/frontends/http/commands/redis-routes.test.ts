@@ -52,7 +52,7 @@ test('a command comes as JSON or in the path, where the body precedes the argume
   assert.deepEqual(await ask('GET', '/get/none'), [200, { result: null }]);
   const [status, { error }] = (await ask('GET', '/lpush/a/1')) as [number, { error: string }];
   assert.deepEqual([status, error.split(' ')[0]], [400, 'WRONGTYPE']);
-  assert.deepEqual(await ask('POST', '', { a: 1 }), [400, { error: 'BAD_REQUEST body: must be array' }]);
+  assert.deepEqual(await ask('POST', '', { a: 1 }), [400, { error: 'BAD_REQUEST body: must be an array' }]);
 });
 
 test('several commands run as a pipeline, or as one transaction', async (t) => {

@@ -4,10 +4,11 @@
  *   POST /redis                  ["SET","cart/1","apples"]        {"result":"OK"}
  *   GET  /redis/set/cart%2F1/apples?EX=60                         the same; a body is inserted before the query arguments
  *   POST /redis/pipeline         [["INCR","a"],["GET","b"]]       [{"result":1},{"result":null}]
- *   POST /redis/multi-exec       the same as one transaction
+ *   POST /redis/multi-exec       like /redis/pipeline, but runs as one transaction
  *   GET  /redis/subscribe/news   server-sent events, each as `data: message,news,hello`
  *
- * Any web page can make a browser send a `GET` or `HEAD`, so from a browser these run only read commands unless they have a token.
+ * Any web page can make a browser send a `GET` or `HEAD`. Such a request from a browser may therefore run only read commands, unless it
+ * carries a token.
  *
  * https://upstash.com/docs/redis/features/restapi
  */
@@ -109,16 +110,19 @@ interface InPath {
 }
 
 function listIn(body: unknown): readonly unknown[] {
-  if (!Array.isArray(body)) throw badRequest('body: must be array');
-  if (body.length === 0) throw badRequest('body: must have a number of items >= 1');
+  if (!Array.isArray(body)) throw badRequest('body: must be an array');
+  if (body.length === 0) throw badRequest('body: must not be an empty array');
   return body;
 }
 
-/** An item that is not an array invalidates the whole request: the client may have sent one command instead of a list. */
+/**
+ * Checks that the body is an array of arrays. Any other item fails the whole request, because the client may have sent a single command
+ * instead of a list.
+ */
 function listOfCommands(body: unknown): readonly unknown[] {
   const list = listIn(body);
   const wrong = list.findIndex((item) => !Array.isArray(item));
-  if (wrong >= 0) throw badRequest(`${wrong}: must be array`);
+  if (wrong >= 0) throw badRequest(`command ${wrong}: must be an array`);
   return list;
 }
 
@@ -134,17 +138,17 @@ function wordsOfPath(path: string, prefix: string): Words {
     .slice(prefix.length)
     .split('/')
     .map((part) => Buffer.from(percentDecode(part)));
-  if (words[0]?.length === 0) throw badRequest(`name a command, such as ${prefix}get/cart`);
+  if (words[0]?.length === 0) throw badRequest(`the path must include a command, such as ${prefix}get/cart`);
   return words;
 }
 
-/** `?EX=60&NX` are the arguments `EX 60 NX`. */
+/** Converts a query string to command arguments: `?EX=60&NX` becomes `EX 60 NX`. */
 function wordsOfQuery(query: string): Words {
   return query.split('&').flatMap((part) => {
     const [name = '', ...rest] = part.split('=');
     if (name === '' || name === tokenParameter) return [];
     return [name, ...(rest.length === 0 ? [] : [rest.join('=')])].map((text) =>
-      // Forms and most libraries encode a space as a plus.
+      // HTML forms and most libraries encode a space as `+`.
       Buffer.from(percentDecode(text.replaceAll('+', ' '))),
     );
   });
@@ -152,7 +156,10 @@ function wordsOfQuery(query: string): Words {
 
 let answers = 0;
 
-/** Clients echo the last `Upstash-Sync-Token` to read their own writes. This store needs no token for that, so it sends a plain counter. */
+/**
+ * Builds a JSON response. Upstash clients send back the last `Upstash-Sync-Token` to get read-your-writes consistency. This store needs no
+ * token for that, so the header is just a counter.
+ */
 async function answerOf(status: number, json: JsonPieces): Promise<Answer> {
   return {
     status,
@@ -168,7 +175,7 @@ function answerOne(results: Results): Promise<Answer> {
 
 const ok = Buffer.from('OK');
 
-/** Replies as `{"result":…}` or `{"error":"…"}`. */
+/** Converts each Redis reply to `{"result":…}` or `{"error":"…"}`. */
 class Results {
   readonly #reader: ReplyReader;
   readonly #encode: (bytes: Buffer) => JsonPieces;
@@ -183,7 +190,7 @@ class Results {
     return this.#reader.nextType === '-';
   }
 
-  /** The items of the next reply become the next replies. */
+  /** Skips the header of an array reply, so that its elements are read as individual replies. */
   enterArray(): void {
     this.#reader.line();
   }
@@ -191,20 +198,20 @@ class Results {
   next(): JsonPieces {
     if (this.isError) return fieldJson('error', textJson(this.#reader.line()));
     const encode = this.#encode;
-    // A top-level `OK` is the only result that is never encoded.
+    // A top-level `OK` is never base64-encoded, even if the client requested that encoding.
     const alone = (bytes: Buffer): JsonPieces => (bytes.equals(ok) ? textJson(bytes) : encode(bytes));
     const string = this.#reader.nextType === '*' ? encode : alone;
     return fieldJson('result', this.#reader.json({ string, error: encode }));
   }
 
-  /** An invalid command gets an error in place of its reply. */
+  /** Yields one result per command. A command that failed to parse was not executed, so its result is the parse error. */
   *each(parsed: readonly ParsedCommand[]): Iterable<JsonPieces> {
     for (const words of parsed)
       yield typeof words === 'string' ? [JSON.stringify({ error: `ERR ${words}` })] : this.next();
   }
 }
 
-/** Formats events as Redis replies, with commas between their elements. */
+/** The Upstash stream format: each event contains the elements of a Redis pub/sub reply, joined by commas. */
 function linesOf(kind: 'channels' | 'patterns', names: Words): StreamForm {
   const begun = kind === 'channels' ? 'subscribe' : 'psubscribe';
   const beginning = names.map((name, index) => eventOf(begun, name, String(index + 1))).join('');
@@ -216,7 +223,10 @@ const messageEventOf: StreamForm['eventOf'] = ({ channel, content }, pattern) =>
     ? eventOf('message', channel, content)
     : eventOf('pmessage', pattern, channel, content);
 
-/** Lines are converted piece by piece, since a message can have millions. */
+/**
+ * Encodes a server-sent event, prefixing each line with `data: `. The text is processed in chunks, since a message can have millions of
+ * lines.
+ */
 function eventOf(...words: readonly (string | Uint8Array)[]): Buffer {
   const text = words.map((word) => Buffer.from(word).toString()).join(',');
   const pieces = [Buffer.from('data: ')];

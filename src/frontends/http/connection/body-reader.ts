@@ -1,12 +1,13 @@
 /**
  * Receives a request's body into one buffer, and checks every limit before it allocates memory.
  *
- * A declared length over the limit is refused unread; a chunked body is counted as it arrives. A budget
- * limits the memory of all bodies together. It is charged for allocated memory (at most eight times the
- * received bytes), not for announced lengths: otherwise thirty idle uploads could lock out all other clients.
+ * A body whose declared length exceeds the limit is refused without being read. A chunked body is measured as it arrives.
  *
- * Chunks are copied into one growing buffer, because a million one-byte chunks would cost a hundred times their size as objects.
- * The buffer grows to the declared length once an eighth of the body has arrived. Without a declared length it doubles.
+ * A shared budget limits the total memory of all bodies. Each body is charged for the memory allocated so far (at most eight times the
+ * bytes received), not for its declared length. Otherwise thirty idle uploads could lock out all other clients.
+ *
+ * Chunks are copied into one growing buffer, because a million one-byte chunks would cost a hundred times their size as objects. The buffer
+ * grows to the declared length once an eighth of the body has arrived. If no length was declared, the buffer doubles whenever it is full.
  */
 
 import type { IncomingMessage } from 'node:http';
@@ -15,29 +16,31 @@ import { StoreError } from '../../../core/errors.ts';
 import { sizeText } from '../../../core/size-text.ts';
 import type { BodyLimits, FrontendLoad } from '../kv/key-exchange.ts';
 
-/** A body that is being received. Its connection can make it fail. */
+/** A body that is being received. The connection calls `fail` to abort it. */
 export interface PendingBody {
-  /** The parser has the whole body, even if the reader has not seen the end yet. */
+  /** Whether the parser has received the whole body, even if the reader has not seen the `end` event yet. */
   readonly complete: boolean;
   fail(error: StoreError): void;
 }
 
-/** The reply to the request that the body belongs to. */
+/** The parts of the request's reply object that the body reader uses. */
 export interface BodyReply {
-  /** The client sends its body only after a `100 Continue`. */
+  /** Whether the client is waiting for `100 Continue` before it sends the body. */
   awaitsContinue: boolean;
   writeContinue(): void;
-  /** Undefined for a request that has not been accepted. */
+  /** The request's connection; undefined until the connection has accepted the request. */
   readonly clientConnection: { receiving(body: PendingBody | undefined): void } | undefined;
 }
 
-/** The factor is large because growing the buffer (copying, and zeroing new memory) dominates the cost of receiving a large body. */
+/**
+ * The buffer's growth factor when the length is declared. It is large because growing the buffer (copying, and zeroing new memory)
+ * dominates the cost of receiving a large body.
+ */
 const announcedGrowthFactor = 8;
 const noBytes = new Uint8Array(0);
 
 /**
- * Throws `VALUE_TOO_LARGE` for a body whose announced length is over the limit. Otherwise sends
- * `100 Continue` to a client that waits for it.
+ * Throws `VALUE_TOO_LARGE` if the declared body length exceeds the limit. Otherwise sends `100 Continue` if the client is waiting for it.
  */
 export function admitBody(request: IncomingMessage, reply: BodyReply, bodyBytesMax: number): void {
   if (Number(request.headers['content-length'] ?? 0) > bodyBytesMax) throw tooLarge(bodyBytesMax);
@@ -47,16 +50,16 @@ export function admitBody(request: IncomingMessage, reply: BodyReply, bodyBytesM
   }
 }
 
-/** One body. Its bytes count toward `load.bodyBytes` until `release` is called, also after a failure. */
+/** Reads one request body. Its buffer counts towards `load.bodyBytes` until `release` is called, even if reading fails. */
 export class BodyReader implements PendingBody {
   readonly #request: IncomingMessage;
   readonly #reply: BodyReply;
   readonly #load: FrontendLoad;
   readonly #limits: BodyLimits;
-  /** Bytes announced by the client; NaN for a chunked body. */
+  /** The length declared in `Content-Length`; NaN for a chunked body. */
   readonly #announcedBytes: number;
   #buffer: Uint8Array = noBytes;
-  /** False while the buffer is the first chunk, which the parser allocated. */
+  /** Whether this reader allocated the buffer. False while the buffer is still the parser's first chunk. */
   #isOwnBuffer = false;
   #length = 0;
   #settled = false;
@@ -76,8 +79,8 @@ export class BodyReader implements PendingBody {
   }
 
   /**
-   * The whole body, or undefined when the client disconnected. Rejects with `VALUE_TOO_LARGE`,
-   * `OVERLOADED`, or the error with which the connection aborts the body (`REQUEST_TIMEOUT`, `BAD_REQUEST`).
+   * Resolves to the whole body, or to undefined if the client disconnected. Rejects with `VALUE_TOO_LARGE`, `OVERLOADED`, or the error with
+   * which the connection aborts the body (`REQUEST_TIMEOUT`, `BAD_REQUEST`).
    */
   read(): Promise<Uint8Array | undefined> {
     return new Promise((resolve, reject) => {
@@ -88,7 +91,7 @@ export class BodyReader implements PendingBody {
     });
   }
 
-  /** Returns the body's bytes to the budget. */
+  /** Releases the body's share of the memory budget. */
   release(): void {
     this.#load.bodyBytes -= this.#buffer.length;
     this.#buffer = noBytes;
@@ -127,7 +130,7 @@ export class BodyReader implements PendingBody {
     this.#resolve(undefined);
   };
 
-  /** The listeners stay attached: removing them is slower than letting them fire and return early. */
+  /** Marks the read as finished. The listeners stay attached: removing them is slower than letting them fire and return early. */
   #settle(): void {
     this.#settled = true;
     this.#reply.clientConnection?.receiving(undefined);
@@ -156,9 +159,9 @@ export class BodyReader implements PendingBody {
 }
 
 function tooLarge(bodyBytesMax: number): StoreError {
-  return new StoreError('VALUE_TOO_LARGE', `the body is longer than the ${sizeText(bodyBytesMax)} allowed`);
+  return new StoreError('VALUE_TOO_LARGE', `the body exceeds the limit of ${sizeText(bodyBytesMax)}`);
 }
 
 function overloaded(): StoreError {
-  return new StoreError('OVERLOADED', 'this node is receiving too many bytes at once', { retryable: true });
+  return new StoreError('OVERLOADED', 'this node has too much request data in flight', { retryable: true });
 }

@@ -1,12 +1,14 @@
 /**
  * One client connection: decides which of its pipelined requests may run, and limits its queued replies.
  *
- * A client may send any number of requests without waiting (RFC 9112, §9.3.2). Reads run concurrently, but a write runs alone, so
- * that a pipelined GET sees the PUT before it. One socket read can hold two thousand GETs of 8 MiB values. So a request starts only
- * if the connection's output cap leaves space for a maximum-size value per running request. This enforces the cap before any value is
- * fetched. Other requests are held (queued), and the socket is not read until they have started.
+ * A client may pipeline any number of requests (RFC 9112, §9.3.2). Reads run concurrently, but a write runs alone, so that a pipelined GET
+ * sees the preceding PUT.
  *
- * A client that reaches the cap and reads nothing for `readStallMs` is disconnected.
+ * A single socket read can contain two thousand GETs, each for an 8 MiB value. So a request starts only if the connection's output buffer
+ * limit has space for one maximum-size value per running request. This enforces the limit before any value is fetched. The remaining
+ * requests are held (queued), and the socket is paused until they have started.
+ *
+ * A client that reaches the output limit and reads nothing for `readStallMs` is disconnected.
  */
 
 import type { Socket } from 'node:net';
@@ -20,19 +22,19 @@ import { STATUS_CODES } from './node-http.ts';
 import type { NotedReplies } from '../kv/recorded-replies.ts';
 
 export interface PipelineLimits {
-  /** Requests of one connection that are running, or whose replies have not been flushed yet. */
+  /** Maximum requests per connection that are running or whose replies have not been flushed yet. */
   readonly pipelineMax: number;
-  /** Held requests of one connection. */
+  /** Maximum held (queued) requests per connection. */
   readonly heldMax: number;
   readonly outputBytesMax: number;
   readonly outputBytesTotalMax: number;
-  /** Running and held requests of all connections. */
+  /** Maximum running and held requests across all connections. */
   readonly requestsMax: number;
   /** Maximum size of a reply body. */
   readonly replyBytesMax: number;
   readonly stallMs: number;
   readonly readStallMs: number;
-  /** Time during which a refused client's input is still read and discarded before the connection closes. */
+  /** How long a refused client's input is read and discarded before the connection is closed. */
   readonly lingerMs: number;
 }
 
@@ -43,11 +45,11 @@ export interface ConnectionContext {
   readonly notes: NotedReplies;
   /** Whether the node's admission queue is so long that a connection should run only one request at a time. */
   readonly isCrowded: () => boolean;
-  /** Serves a request that may start, and replies now or later. */
+  /** Handles a request once it is allowed to start. The reply may be sent asynchronously. */
   readonly serve: (reply: ClientReply) => void;
 }
 
-/** A queued reply costs its head and a few objects in addition to its body. */
+/** The estimated memory of a queued reply, excluding its body: the headers and a few objects. */
 export const replyOverheadBytes = 1_024;
 
 export class ClientConnection implements ReplyConnection {
@@ -55,7 +57,7 @@ export class ClientConnection implements ReplyConnection {
   readonly #context: ConnectionContext;
   #held: ClientReply[] = [];
   #running = 0;
-  /** A request other than GET and HEAD is running, so nothing may run concurrently. */
+  /** Whether a request other than GET or HEAD is running. If so, no other request may start. */
   #writing = false;
   #answered = 0;
   #queuedBytes = 0;
@@ -71,15 +73,14 @@ export class ClientConnection implements ReplyConnection {
   constructor(socket: Socket, context: ConnectionContext) {
     this.#socket = socket;
     this.#context = context;
-    // The parser resumes the socket when a message ends or output drains, but
-    // held requests must keep it paused.
+    // The parser resumes the socket when a message ends or the output drains. Pause it again while requests are held.
     socket.on('resume', () => {
       if (this.#paused) socket.pause();
     });
     socket.on('close', () => this.#settle());
   }
 
-  /** An error was recorded: no further request can be read from this connection. */
+  /** Whether the connection has failed, so that no further request can be read from it. */
   get failed(): boolean {
     return this.#failure !== undefined;
   }
@@ -96,9 +97,9 @@ export class ClientConnection implements ReplyConnection {
     return this.#context.load.stopping;
   }
 
-  /** Accepts a request from the parser, in order. */
+  /** Accepts the next request from the parser, and either starts or holds it. */
   accept(reply: ClientReply): void {
-    // The parser continues after a refusal that closes the connection, but no request it finds may run.
+    // The parser keeps emitting requests after an error that closes the connection. Those requests must not run.
     if (this.#abandoned || this.#failure !== undefined || this.#socket.destroyed) return;
     const { limits, load } = this.#context;
     reply.clientConnection = this;
@@ -112,13 +113,13 @@ export class ClientConnection implements ReplyConnection {
     this.#updateReading();
   }
 
-  /** Whether this many more bytes fit into the output budget of all connections. */
+  /** Whether another `bodyBytes` bytes fit in the output budget shared by all connections. */
   mayQueue(bodyBytes: number): boolean {
     const { limits, load } = this.#context;
     return load.outputBytes + bodyBytes <= limits.outputBytesTotalMax;
   }
 
-  /** A handler is about to write a reply with this body to the socket. */
+  /** Called just before a handler writes a reply with a body of `bodyBytes` bytes to the socket. */
   answering(reply: ClientReply, bodyBytes: number): void {
     if (this.#gone || reply.phase !== 'running') return;
     reply.phase = 'answered';
@@ -132,7 +133,7 @@ export class ClientConnection implements ReplyConnection {
     this.#context.load.outputBytes += reply.queuedBytes;
   }
 
-  /** The reply has been flushed, or never will be. */
+  /** Called when a reply has been flushed or discarded. */
   closed(reply: ClientReply): void {
     if (this.#gone) return;
     const { load } = this.#context;
@@ -166,13 +167,13 @@ export class ClientConnection implements ReplyConnection {
     if (this.#running + this.#answered + this.#held.length === 0) this.#idle();
   }
 
-  /** Registers the body being received, so that it fails if the client's bytes are invalid or stop coming. */
+  /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
   receiving(body: PendingBody | undefined): void {
     this.#body = body;
     if (body !== undefined && this.#failure !== undefined) failIncomplete(body, this.#failure);
   }
 
-  /** No further request can be read: sends the replies to earlier ones, then this error, and closes. */
+  /** Stops reading requests. Sends the replies to earlier requests, then `error`, and closes the connection. */
   fail(error: ErrorReply): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
@@ -181,7 +182,7 @@ export class ClientConnection implements ReplyConnection {
     if (this.#running + this.#answered + this.#held.length === 0) this.#idle();
   }
 
-  /** A reply has announced that the connection closes: no later request may run. */
+  /** Drops the held requests and ignores later ones. Called when a reply announces that the connection will close. */
   abandon(): void {
     this.#abandoned = true;
     this.#context.load.requests -= this.#held.length;
@@ -189,12 +190,12 @@ export class ClientConnection implements ReplyConnection {
     this.#updateReading();
   }
 
-  /** The socket was idle in both directions until its timeout. */
+  /** Called when the socket's idle timeout expires. */
   timedOut(): void {
     if (this.#body?.complete === false) {
       this.fail({ code: 'REQUEST_TIMEOUT', message: 'the body did not arrive in time' });
     } else if (this.#running > 0) {
-      // The client waits for this node, so the silence is not its fault.
+      // The client is waiting for this node's reply, so restart the timeout.
       this.#socket.setTimeout(this.#context.limits.stallMs);
     } else if (this.#answered > 0) {
       this.#disconnect('not_reading');
@@ -203,7 +204,7 @@ export class ClientConnection implements ReplyConnection {
     }
   }
 
-  /** The node is stopping: closes now if the connection is idle, otherwise after the last reply. */
+  /** Called on node shutdown. Closes the connection now if it is idle; otherwise it closes after the last reply. */
   stop(): void {
     if (this.#running + this.#answered + this.#held.length === 0) this.#socket.destroySoon();
   }
@@ -243,7 +244,7 @@ export class ClientConnection implements ReplyConnection {
       if (mustPause) this.#socket.pause();
       else this.#socket.resume();
     }
-    // Requests are held although none is running: the client must first read its replies.
+    // If requests are held but none is running, they are waiting for the client to read its replies.
     const stalled = this.#held.length > 0 && this.#running === 0;
     if (stalled !== this.#stalled) {
       this.#stalled = stalled;
@@ -252,7 +253,7 @@ export class ClientConnection implements ReplyConnection {
     }
   }
 
-  /** The socket is closed: removes this connection from the shared load. */
+  /** Subtracts this connection from the shared load counters once its socket has closed. */
   #settle(): void {
     const { load } = this.#context;
     this.#gone = true;
@@ -292,12 +293,12 @@ function failIncomplete(body: PendingBody, error: ErrorReply): void {
 }
 
 /**
- * Sends an error as a complete reply, or a raw text, and closes the connection in a way that lets the client still read the reply. Later
- * calls do nothing.
+ * Sends a final response, and closes the connection gracefully so that the client can still read it. An `ErrorReply` is rendered as a
+ * complete HTTP response; a string is sent as is. Repeated calls do nothing.
  *
- * Closing a socket with unread input makes the kernel send a reset, which can overtake the reply. So
- * only the sending side is closed at first, and input is discarded until the client closes too, or
- * `lingerMs` have passed. The parser still sees that input; the caller must take no request from it.
+ * Closing a socket with unread input makes the kernel send a reset, which can overtake the response. So only the sending side is closed at
+ * first, and input is discarded until the client closes too or `lingerMs` has passed. The parser still sees that input, so the caller must
+ * ignore any requests in it.
  */
 export function lingeringClose(socket: Socket, error: ErrorReply | string, lingerMs: number): void {
   if (socket.writableEnded || socket.destroyed) return;

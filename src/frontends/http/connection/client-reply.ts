@@ -1,8 +1,8 @@
 /**
- * The reply object of every request on the client port, with its send methods.
+ * The reply object for a request on the client port.
  *
- * It carries the state that its connection needs to limit its queues. A reply is sent in one write with an explicit
- * `Content-Length`. Once the client has disconnected, sending does nothing.
+ * It carries the state that the connection needs for backpressure. A reply is sent in one write, with an explicit `Content-Length`. Once
+ * the client has disconnected, sending does nothing.
  */
 
 import type { IncomingMessage, OutgoingHttpHeader } from 'node:http';
@@ -21,44 +21,44 @@ import { ServerResponse } from './node-http.ts';
  */
 export type ReplyPhase = 'held' | 'running' | 'answered' | 'closed';
 
-/** The connection of a reply, which limits its queues. */
+/** The connection that a reply belongs to. It limits the number of queued requests and the size of queued replies. */
 export interface ReplyConnection {
-  /** An error was recorded: no further request can be read from this connection. */
+  /** Whether the connection has failed, so that no further request can be read from it. */
   readonly failed: boolean;
   readonly stopping: boolean;
   readonly lingerMs: number;
-  /** Whether this many more bytes fit into the output budget of all connections. */
+  /** Whether another `bodyBytes` bytes fit in the output budget shared by all connections. */
   mayQueue(bodyBytes: number): boolean;
-  /** Registers the body being received, so that it fails if the client's bytes are invalid or stop coming. */
+  /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
   receiving(body: PendingBody | undefined): void;
-  /** A reply with this body is about to be written to the socket. */
+  /** Called just before a reply with a body of `bodyBytes` bytes is written to the socket. */
   answering(reply: ClientReply, bodyBytes: number): void;
-  /** The reply has been flushed, or never will be. */
+  /** Called when a reply has been flushed or discarded. */
   closed(reply: ClientReply): void;
-  /** Starts the held requests that may run now. */
+  /** Starts the queued requests that are now allowed to run. */
   pump(): void;
-  /** A reply has announced that the connection closes: no later request may run. */
+  /** Drops the queued requests and ignores later ones. Called when a reply announces that the connection will close. */
   abandon(): void;
 }
 
 export class ClientReply extends ServerResponse<IncomingMessage> implements KeyExchange {
   clientConnection: ReplyConnection | undefined = undefined;
   phase: ReplyPhase = 'held';
-  /** Bytes that this reply counts toward its connection's output cap while it is `answered`. */
+  /** The bytes charged to the connection's output limit while this reply is in the `answered` phase. */
   queuedBytes = 0;
-  /** The client sends its body only after a `100 Continue`. */
+  /** Whether the client is waiting for `100 Continue` before it sends the body. */
   awaitsContinue = false;
-  /** The client sent an `Expect` that this server does not know. */
+  /** Whether the request has an unsupported `Expect` header. */
   expectsUnknown = false;
-  /** The authenticated user; undefined if the cluster has no users. */
+  /** The authenticated user; undefined if authentication is disabled. */
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
-  /** On the monotonic clock. */
+  /** When the request started running, on the monotonic clock. */
   beganAtMs = 0;
   /** The error that was sent, if any. */
   failure: ErrorReply | undefined = undefined;
 
-  /** The CORS headers of a reply to an allowed origin, a flat list. */
+  /** The CORS headers to add, as a flat list; undefined unless the request comes from an allowed origin. */
   corsHeaders: readonly OutgoingHttpHeader[] | undefined = undefined;
 
   get url(): string {
@@ -77,7 +77,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
     return this.req.socket.remoteAddress ?? '';
   }
 
-  /** `node:http` delivers a body after its head. */
+  /** Always undefined, because `node:http` streams the body after the headers. */
   get wholeBody(): undefined {
     return undefined;
   }
@@ -100,8 +100,8 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   }
 
   /**
-   * Sends the whole reply. `headers` is a complete flat list (name, value, …),
-   * which the caller must not reuse.
+   * Sends the whole reply. `headers` is a flat list (name, value, …) of all its headers. The list may be modified, so the caller must not
+   * reuse it.
    */
   send(status: number, headers: OutgoingHttpHeader[], body?: Uint8Array | string): void {
     const connection = this.clientConnection;
@@ -117,12 +117,12 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
     connection.pump();
   }
 
-  /** Sends the head alone. */
+  /** Sends only the status line and headers. */
   sendHead(status: number, headers: OutgoingHttpHeader[]): void {
     this.writeHead(status, this.corsHeaders === undefined ? headers : [...headers, ...this.corsHeaders]);
   }
 
-  /** Sends an error in the format that the client prefers; `further` headers follow the error's own. */
+  /** Sends an error in the format that the client prefers. `further` lists additional headers. */
   sendError(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
     const { status, headers, body } = renderError(error, this.req.headers.accept, this.url);
     this.failure = error;
@@ -131,9 +131,9 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   }
 
   /**
-   * Refuses a request whose body was not fully read. A small remainder is skipped, and the connection stays open. With a large
-   * remainder the reply is sent at once and the input is discarded for a limited time: closing immediately would reset the
-   * connection before the client reads the reply.
+   * Refuses a request whose body may not have been fully read. If little of the body remains, it is skipped and the connection stays open.
+   * Otherwise the reply is sent immediately, and input is discarded for a limited time before the connection closes. Closing without that
+   * delay would reset the connection before the client reads the reply.
    */
   refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
     const broken = this.clientConnection?.failed === true || hasLongBody(this.req);
@@ -141,7 +141,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
     this.sendError(error, further);
   }
 
-  /** Refuses a request after which the connection cannot be used any more, and closes it. */
+  /** Refuses a request and closes the connection. Used when no further request can be read from the connection. */
   refuseAndClose(error: ErrorReply, further: readonly OutgoingHttpHeader[] = []): void {
     const connection = this.clientConnection;
     if (this.destroyed || this.headersSent || connection === undefined) return;
@@ -173,10 +173,10 @@ function hasLongBody(request: IncomingMessage): boolean {
 /** Discards input until the body ends, a byte limit is reached, or nothing arrives for `lingerMs`; then calls `done` once. */
 function discardBody(request: IncomingMessage, lingerMs: number, done: () => void): void {
   let discardedBytes = 0;
-  // Many clients send the whole body before they read the reply.
+  // Wait for the rest of the body, since many clients send all of it before they read the reply.
   const timer = setTimeout(finish, lingerMs);
   request.on('data', onData).once('end', finish).once('close', finish);
-  // A client that has closed its side sends no more, whether its request is complete or not.
+  // A client that has half-closed the connection sends no more data, even if its request is incomplete.
   if (request.destroyed || request.readableEnded || request.socket.readableEnded) finish();
 
   function onData(chunk: Uint8Array): void {

@@ -1,8 +1,7 @@
 /**
- * Renders an error for a client: JSON with a stable `code`, or one plain line,
- * under the HTTP status of the code.
+ * Renders an error response, either as JSON with a stable `code` or as one line of plain text. The code determines the HTTP status.
  *
- * A 4xx is a plain line unless the client's `Accept` names JSON. 503 and 507 are mostly handled by programs that retry, so
+ * A 4xx error is plain text unless the client's `Accept` header prefers JSON. 503 and 507 are mostly handled by programs that retry, so
  * they are JSON unless the client prefers text. `docs/reference/errors.md` lists the meaning of each code.
  */
 
@@ -14,12 +13,12 @@ import type { Silence } from '../../../replica/requests/request-outcomes.ts';
 export interface ErrorDetails {
   /** Whether a failed write may have taken effect. */
   readonly outcome?: 'not-applied' | 'unknown';
-  /** The replicas that stored a write or answered a read, and how many had to. */
+  /** The number of replicas that acknowledged a write or answered a read, and the number required for the quorum. */
   readonly acknowledged?: number;
   readonly answered?: number;
   readonly required?: number;
   readonly timed_out?: boolean;
-  /** The replicas that did not answer a write. */
+  /** The replicas that did not respond to a write. */
   readonly silent?: readonly string[];
 }
 
@@ -41,23 +40,23 @@ export interface RefusableRequest {
 
 export interface RenderedReply {
   readonly status: number;
-  /** A flat list (name, value, name, value, …), fresh for each reply, so the caller may add to it. */
+  /** A flat list (name, value, name, value, …). It is allocated for each reply, so the caller may append to it. */
   readonly headers: OutgoingHttpHeader[];
   readonly body: string;
 }
 
 export interface HttpStatus {
   readonly status: number;
-  /** Seconds for `Retry-After`; undefined when the same request can only succeed after a change. */
+  /** The value of `Retry-After`, in seconds; undefined if waiting alone will not make a retry succeed. */
   readonly retryAfterSeconds?: number;
 }
 
-/** Whether a path belongs to the REST protocol of Redis commands (`redis-routes.ts`), which has its own form of errors. */
+/** Whether a path belongs to the Redis REST API (`redis-routes.ts`), which has its own error format. */
 export function isRedisPath(path: string): boolean {
   return /^\/redis(?:[/?]|$)/.test(path);
 }
 
-/** The reply to an error for a client that sent this `Accept` header to this path. */
+/** Renders an error. The format depends on the request's `Accept` header and path. */
 export function renderError(error: ErrorReply, accept: string | undefined, path = ''): RenderedReply {
   const { status: usualStatus, retryAfterSeconds } = httpStatusOf(error.code);
   const { status = usualStatus } = error;
@@ -72,7 +71,7 @@ export function renderError(error: ErrorReply, accept: string | undefined, path 
     json ? 'application/json; charset=utf-8' : 'text/plain; charset=utf-8',
     'Content-Length',
     Buffer.byteLength(body),
-    // Without this a proxy may keep a 404 or 405 for as long as it likes (RFC 9111, §4.2.2).
+    // Without this header, a proxy may cache a 404 or 405 indefinitely (RFC 9111, §4.2.2).
     'Cache-Control',
     'no-store',
   ];
@@ -80,7 +79,7 @@ export function renderError(error: ErrorReply, accept: string | undefined, path 
   if (error.code === 'LOGIN_REQUIRED') {
     headers.push('WWW-Authenticate', 'Basic realm="mini-dynamo", charset="UTF-8"');
   }
-  // The content codings that a request may have (RFC 9110, §15.5.16).
+  // Tell the client which content codings are accepted in requests (RFC 9110, §15.5.16).
   if (error.code === 'UNSUPPORTED_MEDIA_TYPE') headers.push('Accept-Encoding', 'identity');
   if (retryAfterSeconds !== undefined) headers.push('Retry-After', retryAfterSeconds);
   return { status, headers, body };
@@ -102,8 +101,8 @@ export function errorReplyOf(error: unknown): ErrorReply {
 }
 
 /**
- * Refuses a request before any of it was executed. A write gets the outcome `not-applied`, or `unknown` if it names earlier
- * attempts in `X-Retry-Of`, since those attempts may have taken effect.
+ * Refuses a request that has not started executing. For a write, the reported outcome is `not-applied`. If the write lists earlier attempts
+ * in `X-Retry-Of`, the outcome is `unknown` instead, since those attempts may have taken effect.
  */
 export function refuseUndone(reply: RefusableRequest, error: ErrorReply): void {
   const { method, requestHeaders } = reply;
@@ -113,7 +112,7 @@ export function refuseUndone(reply: RefusableRequest, error: ErrorReply): void {
   reply.refuse({ ...error, details: { outcome: 'unknown' } }, ['X-Retry-Of', String(retryOf)]);
 }
 
-/** Whether a client that sent this `Accept` header gets JSON, where `otherwise` is the default. */
+/** Whether the `Accept` header prefers JSON to plain text. Returns `otherwise` if the header names neither. */
 export function prefersJson(accept: string | undefined, otherwise: boolean): boolean {
   if (accept === undefined || accept === '*/*') return otherwise;
   const json = qualityOf(accept, ['application/json', 'application/*', '*/json']);
@@ -142,16 +141,16 @@ function weightOf(parameters: readonly string[]): number {
   return 1;
 }
 
-/** One second: enough to route around a dead node, and short enough for a waiting user. */
+/** The short retry delay, in seconds: long enough to route around a dead node, and short enough for a waiting user. */
 const soon = 1;
-/** Compaction or an operator frees space, which takes more than a second. */
+/** The long retry delay, in seconds, for conditions that clear slowly, such as a full disk that needs compaction or an operator. */
 const later = 10;
 
 /**
- * The one table from error code to HTTP status.
+ * Maps each error code to its HTTP status.
  *
- * 4xx: the request itself is at fault, so repeating it changes nothing. 503: this node or its quorum
- * cannot serve it now. 507: the disk has no space.
+ * 4xx: the request itself is at fault, so retrying it does not help. 503: this node or its quorum is temporarily unavailable. 507: the disk
+ * is full.
  */
 const statuses: Readonly<Record<ErrorCode, HttpStatus>> = {
   BAD_REQUEST: { status: 400 },

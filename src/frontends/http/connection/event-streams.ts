@@ -2,7 +2,7 @@
  * Server-sent events: replies that stay open until the client disconnects.
  *
  * An idle stream sends periodic comments, so that each side notices when the other side is gone. A client that does not read is
- * disconnected. Streams are admitted within a heap budget.
+ * disconnected. A new stream is refused if it would exceed the heap budget for streams.
  */
 
 import { badRequest } from '../../../core/errors.ts';
@@ -11,17 +11,17 @@ import { clientLimits } from '../../client-limits.ts';
 import type { ClientReply } from './client-reply.ts';
 import { heapCosts, type HeapBudget } from './heap-budget.ts';
 
-/** The maximum time between writes: proxies and clients drop a stream that is idle for half a minute or more. */
+/** The maximum time between writes. Proxies and clients may close a stream that has been idle for 30 seconds. */
 const silenceMsMax = 15_000;
 
-/** When the total output budget is exceeded, only streams with more unsent bytes than this are disconnected. */
+/** While the output budget of all streams is exceeded, a stream is disconnected if it has more unsent bytes than this. */
 const modestBytes = 64 * 1024;
 
 /** The subscriptions of a stream. */
 export interface StreamSubjects {
-  /** Keys or channels. */
+  /** The exact keys or channels subscribed to. */
   readonly names: readonly Uint8Array[];
-  /** Prefixes or patterns. */
+  /** The key prefixes or channel patterns subscribed to. */
   readonly patterns?: readonly Uint8Array[];
 }
 
@@ -46,12 +46,12 @@ export class EventStreams {
   }
 
   /**
-   * Admits a stream, calls `subscribe`, and sends `beginning`. The function that `subscribe` returns is called once the stream is
-   * over. Throws `OVERLOADED`, or the error of `subscribe`.
+   * Reserves memory for a stream, calls `subscribe`, and sends `beginning` as the first bytes. `subscribe` returns an unsubscribe function,
+   * which is called when the stream closes. Throws `OVERLOADED`, or any error thrown by `subscribe`.
    */
   open(reply: ClientReply, subjects: StreamSubjects, beginning: string, subscribe: () => () => void): void {
     const { socket } = reply.req;
-    if (reply.destroyed || socket.destroyed) throw badRequest('the client went away');
+    if (reply.destroyed || socket.destroyed) throw badRequest('the client disconnected');
     const release = this.#budget.charge(heapBytesOf(subjects));
     let unsubscribe: () => void;
     try {
@@ -60,7 +60,8 @@ export class EventStreams {
       release();
       throw error;
     }
-    // A client that has closed its side no longer listens, and other clients may be waiting for its lock (`/keys/turn`).
+    // End the stream as soon as the client half-closes the connection. The client may hold a lock (`/keys/turn`) that other clients are
+    // waiting for.
     const leave = (): void => void reply.destroy();
     const close = (): void => {
       if (!this.#forget(reply)) return;
@@ -69,13 +70,13 @@ export class EventStreams {
       release();
     };
     this.#open.set(reply, { sentAtMs: 0, unsentBytes: 0 });
-    // A pipelined reply that never got the socket emits no `close` event.
+    // Listen on the socket too: a pipelined reply that was never assigned the socket emits no `close` event.
     socket.once('end', leave).once('close', close);
     reply.once('close', close);
-    // The stream counts as answered, so that it blocks no other request.
+    // Mark the request as answered, so that the open stream does not block other requests.
     reply.clientConnection?.answering(reply, 0);
     const type = 'text/event-stream; charset=utf-8';
-    // Buffering proxies would delay events.
+    // `X-Accel-Buffering` turns off proxy buffering, which would delay events.
     reply.sendHead(200, ['Content-Type', type, 'Cache-Control', 'no-store', 'X-Accel-Buffering', 'no']);
     if (reply.method === 'HEAD') return void reply.end();
     this.send(reply, beginning);
@@ -103,7 +104,7 @@ export class EventStreams {
     for (const reply of this.#open.keys()) reply.end();
   }
 
-  /** Returns false if the stream was already removed. */
+  /** Unregisters a stream. Returns false if it was already unregistered. */
   #forget(reply: ClientReply): boolean {
     this.#unsentBytes -= this.#open.get(reply)?.unsentBytes ?? 0;
     if (!this.#open.delete(reply)) return false;

@@ -2,10 +2,10 @@
  * Parses "ordinary" requests for the fast path: a complete `/kv` request in a single packet, with only well-known headers. Almost all
  * client traffic has this form.
  *
- * This is not a general HTTP parser and must not become one. It declines anything that it is not certain about: a body in several
- * packets, a transfer coding, an unusual header, a pipelined request, malformed input. `node:http` then parses the packet, so
- * strict rules here refuse no client. The two parsers cannot disagree about where a request ends: a request accepted here has at
- * most one `Content-Length` and ends with the packet (RFC 9112, §6.3).
+ * This is not a general HTTP parser and must not become one. It declines anything unusual: a body split across packets, a transfer coding,
+ * an unusual header, a pipelined request, malformed input. `node:http` then parses the packet instead, so the strict rules here never cause
+ * a request to fail. The two parsers cannot disagree about where a request ends: a request accepted here has at most one `Content-Length`
+ * and ends with the packet (RFC 9112, §6.3).
  *
  * Clients repeat their headers from request to request, so a header block is parsed once, and the result is reused while later requests
  * have the same block.
@@ -18,7 +18,7 @@ import { isHost } from './request-framing.ts';
 
 export interface PlainRequest {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** The target as in the request line; it begins with `/kv/`. */
+  /** The request target from the request line; it starts with `/kv/`. */
   readonly target: string;
   readonly headers: IncomingHttpHeaders;
   /** A view into the packet. */
@@ -32,8 +32,8 @@ const plainLine = /^([A-Za-z0-9-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/;
 const plainLength = /^\d{1,9}$/;
 
 /**
- * Headers that affect neither the framing nor the lifetime of the connection; `connection`,
- * `content-length` and `host` are checked separately.
+ * The headers allowed on the fast path. They affect neither framing nor connection lifetime, except for `connection`, `content-length` and
+ * `host`, whose values are checked separately.
  */
 const plainNames: ReadonlySet<string> = new Set([
   'accept',
@@ -70,14 +70,14 @@ const methods = [
   ['POST /kv/', 'POST'],
 ] as const;
 
-/** One reader per connection, since it caches the last header block. */
+/** Parses fast-path requests. Each connection needs its own reader, because the reader caches the last header block. */
 export class PlainRequestReader {
   #block = '';
   #headers: IncomingHttpHeaders = {};
   #bodyBytes = 0;
   #known = false;
 
-  /** Reads the packet as one ordinary request; undefined when it is anything else. */
+  /** Parses the packet as exactly one fast-path request. Returns undefined if the packet contains anything else. */
   read(packet: Buffer): PlainRequest | undefined {
     const end = packet.indexOf(headEnd);
     if (end < 0 || end > clientLimits.httpHeaderBytesMax) return undefined;

@@ -1,14 +1,13 @@
 /**
- * The fast path for ordinary requests: reads the `/kv` requests of one connection directly from its
- * packets and answers on its socket, without the objects that `node:http` makes for each.
+ * The fast path for `/kv` requests. It parses them directly from a connection's packets and writes replies to the socket, which avoids the
+ * objects that `node:http` allocates per request. In measurements, this halves the coordinator's cost of a small GET.
  *
- * It serves one request at a time, and only ordinary ones (`fast-path-request.ts`). The first packet that is not such a request
- * moves the connection to `node:http` permanently, once the current reply has been written to the socket.
- * So pipelining, large and chunked bodies, `Expect`, other routes, and every refusal of malformed input
- * are left to `node:http`. Measured: this saves half of the coordinator's cost of a small GET.
+ * It serves one request at a time, and only the simple requests that `fast-path-request.ts` accepts. Any other packet moves the connection
+ * to `node:http` permanently, once the current reply has been written. So `node:http` handles pipelining, large and chunked bodies,
+ * `Expect`, other routes, and all malformed input.
  *
- * The socket is not read while a request is running or its reply is unflushed, so a connection queues at most one reply. A client
- * that does not read the reply for `stallMs` is disconnected.
+ * No further request is read while one is running or its reply is unflushed, so a connection queues at most one reply. A client that does
+ * not read the reply for `stallMs` is disconnected.
  */
 
 import type { OutgoingHttpHeader } from 'node:http';
@@ -29,9 +28,9 @@ export interface PlainLaneOptions {
   readonly bodyBytesMax: number;
   readonly bodyBytesInFlightMax: number;
   readonly keepAliveMs: number;
-  /** Serves one request, and answers through the exchange, now or later. */
+  /** Handles one request, and replies through `exchange`, possibly asynchronously. */
   readonly serve: (exchange: KeyExchange, target: string) => void;
-  /** Takes over the connection, with all unread bytes back in the socket's buffer. */
+  /** Hands the connection over to `node:http`. All unparsed bytes have been put back in the socket's buffer. */
   readonly onLeave: (socket: Socket) => void;
 }
 
@@ -42,12 +41,12 @@ export class PlainLane {
   #exchange: PlainExchange | undefined;
   /** When the current request began, on the monotonic clock. */
   #beganAtMs = 0;
-  /** A packet for `node:http` has arrived; the connection moves there once the current reply is flushed. */
+  /** Whether a packet has arrived that needs `node:http`. The connection is handed over once the current reply is flushed. */
   #leaving = false;
-  /** A reply has been written but not flushed yet. */
+  /** Whether a reply has been written but not flushed yet. */
   #flushing = false;
   #bodyBytes = 0;
-  /** The client has closed its side: no further request will come. */
+  /** Whether the client has half-closed the connection, so that no further request will arrive. */
   #ended = false;
   #usedAtMs = Date.now();
   readonly #keepAlive: string;
@@ -63,7 +62,7 @@ export class PlainLane {
     socket.on('error', this.#onError).on('timeout', this.#onTimeout);
   }
 
-  /** The node is stopping: closes now if the connection is idle, otherwise after the reply. */
+  /** Called on node shutdown. Closes the connection now if it is idle; otherwise it closes after the current reply. */
   stop(): void {
     if (this.#exchange === undefined && !this.#flushing) this.#socket.destroySoon();
   }
@@ -110,7 +109,7 @@ export class PlainLane {
     load.outputBytes += queuedBytes;
     this.#socket.pause();
     this.#socket.setTimeout(this.#options.context.limits.stallMs);
-    // This callback runs once all earlier writes are flushed, or never.
+    // The callback of an empty write runs once all earlier writes are flushed. If they are never flushed, it may never run.
     this.#socket.write('', () => {
       load.outputBytes -= queuedBytes;
       this.#flushing = false;
@@ -162,14 +161,14 @@ export class PlainLane {
     } else if (load.bodyBytes > bodyBytesInFlightMax) {
       refuseUndone(exchange, {
         code: 'OVERLOADED',
-        message: 'this node is receiving too many bytes at once',
+        message: 'this node has too much request data in flight',
       });
     } else {
       serve(exchange, request.target);
     }
   }
 
-  /** The running request has been answered, or never will be. */
+  /** Removes the running request from the load counters, once it has been answered or its connection has closed. */
   #settle(): void {
     if (this.#exchange === undefined) return;
     const { load } = this.#options.context;
@@ -178,7 +177,7 @@ export class PlainLane {
     this.#exchange = undefined;
   }
 
-  /** The whole reply has been flushed. */
+  /** Called once the whole reply has been flushed. */
   #replied(closes: boolean): void {
     if (closes || this.#options.context.load.stopping) this.#socket.destroySoon();
     else if (this.#leaving) this.#leave();
@@ -193,7 +192,7 @@ export class PlainLane {
     socket.resume();
   }
 
-  /** A client that closes its side may still wait for its reply. */
+  /** Handles a half-close. The client may still be waiting for its reply, so only an idle connection is closed. */
   readonly #onEnd = (): void => {
     this.#ended = true;
     if (this.#exchange === undefined && !this.#flushing) this.#socket.destroySoon();
@@ -261,7 +260,7 @@ class PlainExchange implements KeyExchange {
   }
 
   receiveBody(): IncomingBody {
-    assert(false, 'the body of a plain request came with its head');
+    assert(false, 'receiveBody must not be called on the fast path; use wholeBody');
   }
 
   mayQueue(bodyBytes: number): boolean {
@@ -296,7 +295,7 @@ function statusLineOf(status: number): string {
   return line;
 }
 
-/** The `Date` header has a resolution of a second, so one line serves all replies of that second. */
+/** The second for which `dateLine` is cached. The `Date` header has a resolution of one second. */
 let dateSecond = 0;
 let dateLine = '';
 

@@ -1,10 +1,8 @@
 /**
- * An HTTP server with limits per connection: header size, request time and idle time. Handles connections that exceed a limit or
- * send invalid input.
+ * An HTTP server that limits each connection's header size, request time and idle time, and handles invalid input.
  *
- * A request that cannot be parsed is answered once, after all earlier ones, and the connection is
- * closed. A socket error is counted and closes that connection only. The server never listens itself, so
- * nothing here relies on it to accept sockets.
+ * If a request cannot be parsed, the server first replies to all earlier requests, then sends one error and closes the connection. A socket
+ * error is counted and closes only that connection. The server never listens on a port; the caller passes sockets to `accept`.
  */
 
 import type { IncomingMessage, Server } from 'node:http';
@@ -24,7 +22,7 @@ export interface HttpTimeouts {
   readonly keepAliveMs: number;
   /** Interval at which `headersMs` and `requestMs` are checked. */
   readonly checkMs: number;
-  /** How long idle connections are kept when the node stops. */
+  /** How long idle connections stay open after the node starts shutting down. */
   readonly lateRequestMs: number;
 }
 
@@ -47,9 +45,12 @@ export interface GuardedServer {
   readonly server: Server;
   /** Takes over a connection from which nothing has been read. */
   readonly accept: (socket: Socket) => void;
-  /** Closes connections that have been idle longest; false when none is idle. */
+  /** Closes the connections that have been idle longest. Returns false if no connection is idle. */
   readonly closeIdle: () => boolean;
-  /** Closes connections as they finish, and idle ones after `lateRequestMs`; destroys the rest after the grace period. */
+  /**
+   * Shuts down the server. Busy connections close after their last reply, and idle connections after `lateRequestMs`. Any that remain after
+   * `graceMs` are destroyed.
+   */
   readonly close: (graceMs: number) => Promise<void>;
 }
 
@@ -69,14 +70,14 @@ export function createGuardedServer(
     requestTimeout: timeouts.requestMs,
     keepAliveTimeout: timeouts.keepAliveMs,
     connectionsCheckingInterval: timeouts.checkMs,
-    // `request-framing.ts` refuses missing and repeated Host headers together.
+    // `request-framing.ts` does this check instead, and also rejects duplicate Host headers.
     requireHostHeader: false,
   });
-  // A client that has closed its side may still wait for replies. `node:http` has
-  // only a property for this, no option.
+  // A client that has half-closed the connection may still be waiting for replies. `node:http` exposes this setting only as a property, not
+  // as an option.
   Object.assign(server, { httpAllowHalfOpen: true });
   server.timeout = context.limits.stallMs;
-  // The size of the headers is limited; a limit on their number would silently drop the rest.
+  // Do not limit the number of headers, because `node:http` would silently drop the excess. Their total size is already limited.
   server.maxHeadersCount = 0;
   const connections = new Set<ClientConnection | PlainLane>();
   let onEmpty: (() => void) | undefined;
@@ -125,7 +126,9 @@ export function createGuardedServer(
     accept(request, reply);
   });
   server.on('connect', (request) => {
-    bySocket.get(request.socket)?.fail({ code: 'NOT_SUPPORTED', message: 'this is not a proxy' });
+    bySocket
+      .get(request.socket)
+      ?.fail({ code: 'NOT_SUPPORTED', message: 'CONNECT is not supported: this server is not a proxy' });
   });
   server.on('timeout', (socket: Socket) => bySocket.get(socket)?.timedOut());
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
@@ -138,12 +141,13 @@ export function createGuardedServer(
       socket.destroy();
     }
   });
-  // `node:http` checks headersTimeout and requestTimeout only after this event, which no other code emits.
+  // `node:http` enforces `headersTimeout` and `requestTimeout` only after this event. This server never listens, so emit the event
+  // manually.
   server.emit('listening');
 
   async function close(graceMs: number): Promise<void> {
-    // A request may be in flight on a connection that looks idle. Waiting lets the node reply that nothing was applied, which the
-    // client could not conclude from a closed connection.
+    // A connection that looks idle may have a request in transit. Waiting briefly lets the node reply that the request was not applied. If
+    // the connection simply closed, the client would not know the outcome.
     const ending = setTimeout(() => {
       for (const connection of connections) connection.stop();
     }, timeouts.lateRequestMs);
@@ -164,7 +168,7 @@ export function createGuardedServer(
 }
 
 export function unknownMethod(method: string): ErrorReply {
-  return { code: 'NOT_SUPPORTED', message: `the method ${method.slice(0, 64)} is not known here` };
+  return { code: 'NOT_SUPPORTED', message: `the method ${method.slice(0, 64)} is not supported` };
 }
 
 /** The unknown method at which the parser stopped, if the request line is otherwise well-formed. */
@@ -176,18 +180,18 @@ function methodOf(error: ParseError): string | undefined {
   return /^([\w!#$%&'*+.^`|~-]+) \S+ HTTP\/1\.[01]\r?\n/.exec(line)?.[1];
 }
 
-/** The reply to a client whose bytes are not a valid request; undefined for a socket error. */
+/** The error reply for a parser error or a request timeout; undefined for a socket error. */
 function parseFaultOf(error: ParseError): ErrorReply | undefined {
   const code = error.code ?? '';
   if (code === 'HPE_HEADER_OVERFLOW') {
-    const message = `request line and headers may have ${sizeText(clientLimits.httpHeaderBytesMax)} together`;
+    const message = `the request line and headers together exceed the limit of ${sizeText(clientLimits.httpHeaderBytesMax)}`;
     return { code: 'HEADERS_TOO_LARGE', message };
   }
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {
     return { code: 'REQUEST_TIMEOUT', message: 'the request did not arrive in time' };
   }
   if (code === 'HPE_INVALID_VERSION' || code === 'HPE_PAUSED_H2_UPGRADE') {
-    return { code: 'HTTP_VERSION_NOT_SUPPORTED', message: 'this node speaks HTTP/1.1 and 1.0' };
+    return { code: 'HTTP_VERSION_NOT_SUPPORTED', message: 'only HTTP/1.1 and HTTP/1.0 are supported' };
   }
   const method = code === 'HPE_INVALID_METHOD' ? methodOf(error) : undefined;
   if (method !== undefined) return unknownMethod(method);

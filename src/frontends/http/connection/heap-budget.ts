@@ -1,9 +1,9 @@
 /**
  * Admission control for the JavaScript heap, since a process that exhausts it aborts.
  *
- * A short request can take much heap: parsed JSON takes up to a hundred times the size of its text, and an event stream keeps its
- * subscriptions in memory. So each JSON body and event stream reserves its estimated size first. The budgets are shares of the heap limit,
- * and grow with it.
+ * A small request can use a lot of heap: parsed JSON takes up to a hundred times the size of its text, and an event stream keeps its
+ * subscriptions in memory. So each JSON body and event stream reserves its estimated size first. Each budget is a fixed fraction of the
+ * heap limit.
  */
 
 import { getHeapStatistics } from 'node:v8';
@@ -12,7 +12,7 @@ import { sizeText } from '../../../core/size-text.ts';
 
 const mebibyte = 2 ** 20;
 
-/** Estimates in bytes. */
+/** Estimated heap usage, in bytes. */
 export const heapCosts = {
   /** Per byte of JSON: the text itself and the strings parsed from it, which may take two bytes per character. */
   jsonByte: 3,
@@ -21,9 +21,12 @@ export const heapCosts = {
   stream: 16_384,
   /** Overhead per key or channel that an event stream subscribes to, excluding the name's bytes. */
   streamName: 1_024,
-  /** A prefix or pattern. It is charged more than it takes, since every change or message is compared with it. */
+  /**
+   * Per prefix or pattern that an event stream subscribes to. This is more than its memory use, to account for matching it against every
+   * change or message.
+   */
   streamPattern: 4_096,
-  /** The pending RPCs for a watched key, to its replicas and from other nodes. */
+  /** Per watched key: the pending RPCs that this node sends to the key's replicas and receives from other nodes. */
   watchedKey: 6_144,
 } as const;
 
@@ -47,7 +50,7 @@ export class HeapBudget {
       const [needed, all] = [bytes, this.#bytesMax].map((size) =>
         sizeText(Math.ceil(size / mebibyte) * mebibyte),
       );
-      const message = `this request needs about ${needed} of heap, and this node has ${all} for ${this.#holders}; split the request`;
+      const message = `this request needs about ${needed} of heap, but this node allows only ${all} for ${this.#holders}; split the request`;
       throw new StoreError('VALUE_TOO_LARGE', message);
     }
     if (this.#bytes + bytes > this.#bytesMax) {
@@ -66,11 +69,11 @@ export class HeapBudget {
 export interface HeapBudgets {
   readonly json: HeapBudget;
   readonly streams: HeapBudget;
-  /** The limit of `NodeApi.watchedKeys` for HTTP clients. */
+  /** The maximum number of watched keys (`NodeApi.watchedKeys`) up to which HTTP clients may start new watches. */
   readonly watchedKeysMax: number;
 }
 
-/** Divides a heap among its uses. */
+/** Splits the heap limit into the individual budgets. */
 export function heapBudgetsFor(heapBytes: number = heapLimitBytes()): HeapBudgets {
   return {
     json: new HeapBudget(heapBytes / 2, 'JSON requests'),
@@ -79,7 +82,10 @@ export function heapBudgetsFor(heapBytes: number = heapLimitBytes()): HeapBudget
   };
 }
 
-/** V8's own limit includes the young generation, which can be larger than a small `--max-old-space-size`. */
+/**
+ * The heap limit in bytes. Prefers `--max-old-space-size` if set, because V8's reported limit includes the young generation, which can be
+ * larger than a small old space.
+ */
 function heapLimitBytes(): number {
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
   const mebibytes = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);

@@ -1,36 +1,35 @@
 /**
- * Checks the framing of every request before its path is looked at.
+ * Validates the framing of every request before it is routed.
  *
- * A proxy in front may parse an ambiguous request differently from this server (request smuggling; RFC 9112, §3.2 and §6.1).
- * The parser of `node:http` refuses a `Content-Length` beside a `Transfer-Encoding`, and bare line feeds. It
- * accepts two `Host` headers, a `Host` without a valid name, codings stacked under `chunked`, and chunks from
- * HTTP/1.0, so these are refused here. The connection is closed after such a request.
+ * A proxy in front of this server may parse an ambiguous request differently (request smuggling; RFC 9112, §3.2 and §6.1). The `node:http`
+ * parser already rejects bare line feeds, and `Content-Length` combined with `Transfer-Encoding`. It accepts duplicate or invalid `Host`
+ * headers, other transfer codings combined with `chunked`, and chunked bodies in HTTP/1.0. Those requests are rejected here, and their
+ * connection is closed.
  */
 
 import type { IncomingMessage } from 'node:http';
 import type { ErrorReply } from './error-reply.ts';
 
-// RFC 3986, §3.2.2 and §3.2.3. A client that has no name for the server sends an empty host.
+// The syntax of a `Host` header (RFC 3986, §3.2.2 and §3.2.3). The host is empty if the client has no name for the server.
 const hostAndPort = /^(?:\[[\w:.~!$&'()*+,;=%-]+\]|[\w.~!$&'()*+,;=%-]*)(?::\d*)?$/;
 
-/** Whether a `Host` header names a host, with or without a port. */
+/** Whether `text` is a valid `Host` header value, with or without a port. */
 export function isHost(text: string): boolean {
   return hostAndPort.test(text);
 }
 
-/** The reason to distrust the connection after this request; undefined if the framing is valid. */
+/** Returns the error for a request with invalid or ambiguous framing; undefined if the framing is valid. */
 export function framingFault(request: IncomingMessage): ErrorReply | undefined {
   const hosts = countHosts(request.rawHeaders);
-  if (hosts > 1) return { code: 'BAD_REQUEST', message: 'more than one Host header' };
+  if (hosts > 1) return { code: 'BAD_REQUEST', message: 'the request has more than one Host header' };
   const modern = request.httpVersionMajor === 1 && request.httpVersionMinor === 1;
   if (hosts === 0 && modern) return { code: 'BAD_REQUEST', message: 'missing Host header' };
-  if (!isHost(request.headers.host ?? ''))
-    return { code: 'BAD_REQUEST', message: 'the Host header names no host' };
+  if (!isHost(request.headers.host ?? '')) return { code: 'BAD_REQUEST', message: 'invalid Host header' };
   const coding = request.headers['transfer-encoding'];
   if (coding === undefined) return undefined;
-  if (!modern) return { code: 'BAD_REQUEST', message: 'Transfer-Encoding needs HTTP/1.1' };
+  if (!modern) return { code: 'BAD_REQUEST', message: 'Transfer-Encoding requires HTTP/1.1' };
   if (coding.toLowerCase() !== 'chunked') {
-    return { code: 'NOT_SUPPORTED', message: 'the only transfer coding understood is "chunked"' };
+    return { code: 'NOT_SUPPORTED', message: 'unsupported Transfer-Encoding: only "chunked" is supported' };
   }
   return undefined;
 }

@@ -1,8 +1,8 @@
 /**
  * Serves the static files of the console at `/ui`, and of the playground at `/ui/playground/`. They contain no stored data.
  *
- * Cross-origin requests to the store are refused (`cross-origin-guard.ts`), but any site may link to the console. Its Content Security
- * Policy allows scripts and requests only from and to this node, and forbids framing.
+ * Cross-origin requests to the store are refused (`cross-origin-guard.ts`), but any site may link to the console. The console's Content
+ * Security Policy restricts scripts and requests to this node, and forbids framing.
  */
 
 import type { OutgoingHttpHeader } from 'node:http';
@@ -38,7 +38,8 @@ export function consoleRoutes(): readonly Route[] {
     ...files.map(([path, page, file, type]) =>
       route(`GET ${path}`, 'user', async () => guarded(type, await pageFile(page, file))),
     ),
-    // The playground's URLs are relative and need the trailing slash. Browsers keep the fragment, which encodes the run.
+    // The playground uses relative URLs, so its path needs the trailing slash. Browsers preserve the URL fragment, which encodes the
+    // simulation run, across the redirect.
     route('GET /ui/playground', 'user', () => ({ status: 302, headers: ['Location', 'playground/'] })),
   ];
 }
@@ -57,11 +58,9 @@ export function isConsolePath(path: string): boolean {
   return path === '/' || path === '/ui' || path.startsWith('/ui/');
 }
 
-/**
- * The redirect for a browser that opens `/` or `/ui/`; undefined for other paths, and for clients that do not accept HTML.
- */
+/** The redirect headers for a browser that opens `/` or `/ui/`; undefined for other paths, and for clients that do not accept HTML. */
 export function consoleRedirect(path: string, accept: string | undefined): OutgoingHttpHeader[] | undefined {
   if ((path !== '/' && path !== '/ui/') || accept?.includes('text/html') !== true) return undefined;
-  // Relative, since a proxy may serve the node under a path prefix.
+  // The location is relative, since a proxy may serve the node under a path prefix.
   return ['Location', path === '/' ? 'ui' : '../ui', 'Vary', 'Accept', 'Cache-Control', 'no-store'];
 }

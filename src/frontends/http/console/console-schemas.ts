@@ -1,14 +1,14 @@
 /**
- * Schemas of the responses that the console shows. The routes and the console share these types, so this file imports nothing that
- * needs Node.
+ * Schemas of the responses that the web console displays. Both the server and the browser code use these types, so this file must not
+ * import anything that requires Node.
  */
 
 import * as z from 'zod';
 
-/** A key that is not UTF-8 is in base64. */
+/** The fields that identify a key: `key`, or `key_base64` if the key is not valid UTF-8. */
 const keyFields = { key: z.string().exactOptional(), key_base64: z.string().exactOptional() };
 
-/** Text and JSON are distinguished by their content type. */
+/** The value types that the console displays. Strings are `text` or `json`, depending on their content type. */
 export const knownTypes = ['text', 'json', 'hash', 'list', 'set', 'zset', 'stream'] as const;
 export type ShownType = (typeof knownTypes)[number];
 
@@ -17,14 +17,16 @@ export const treeSchema = z.object({
   branches: z.array(
     z.object({
       ...keyFields,
-      seen: z.number().describe('the number of keys of this branch on this page'),
+      seen: z.number().describe('the number of keys that this page found in this branch'),
       about: z.number().describe('the estimated number of keys in this branch'),
     }),
   ),
   more_branches: z
     .boolean()
     .optional()
-    .describe('on the first of several pages without a prefix: false if it names all branches'),
+    .describe(
+      'whether there may be top-level branches that this page omits; set only on the first page of an unfiltered, multi-page listing',
+    ),
   share: z.number().describe('the fraction of all keys that this page scanned, from 0 to 1'),
   cursor: z.string().nullable(),
   type: z.enum(knownTypes).optional(),
@@ -38,11 +40,20 @@ export const aboutSchema = z.object({
       type: z
         .enum(knownTypes)
         .nullable()
-        .describe('null for a key without a value, which has no further fields'),
-      version: z.string().exactOptional().describe('changes with each write'),
-      values: z.number().exactOptional().describe('more than 1 for siblings'),
+        .describe(
+          'null if the key does not exist or the user may not read it; the remaining fields are then omitted',
+        ),
+      version: z.string().exactOptional().describe('an opaque id that changes with each write'),
+      values: z
+        .number()
+        .exactOptional()
+        .describe('the number of values; more than 1 if the key has siblings'),
       bytes: z.number().exactOptional(),
-      elements: z.number().nullable().exactOptional().describe('null for a text'),
+      elements: z
+        .number()
+        .nullable()
+        .exactOptional()
+        .describe('the number of elements in a collection; null for a string value'),
       expires_at: z.number().nullable().exactOptional(),
     }),
   ),
@@ -87,7 +98,7 @@ const requestSchema = z.object({
     .describe('the machine-readable outcome; nodes of earlier releases omit it'),
   acknowledged: z.number().optional(),
   required: z.number().optional(),
-  outcome: z.string().describe('the outcome in words'),
+  outcome: z.string().describe('the human-readable outcome'),
   cause: z.string(),
 });
 export const requestsSchema = z.object({
@@ -97,7 +108,7 @@ export const requestsSchema = z.object({
 });
 export type RequestsPage = z.infer<typeof requestsSchema>;
 
-/** Older releases have no caches. */
+/** The cache limits and usage. Older releases omit `caches`, so it defaults to an empty list. */
 export const cachesSchema = z.object({
   caches: z
     .array(
@@ -119,7 +130,7 @@ export const figuresSchema = z.object({
   /** The number of key requests served since the node started. `running_ms` is the uptime. */
   operations: z.number(),
   running_ms: z.number(),
-  /** The load of the last minutes; older releases omit it. */
+  /** Load samples for the last few minutes; older releases omit them. */
   recent: z
     .object({
       every_ms: z.number(),
@@ -137,7 +148,7 @@ export const figuresSchema = z.object({
   remarks: z.array(z.string()),
 });
 
-/** A member that is silent or down has no statistics. */
+/** One member's entry. The statistics are absent if the member did not respond (`silent`) or is `down`. */
 const memberSchema = figuresSchema
   .omit({ remarks: true })
   .partial()

@@ -24,11 +24,11 @@ export async function pageFile(page: Page, name: string): Promise<Uint8Array> {
     const file = (await files).get(name);
     if (file !== undefined) return file;
   } catch (error) {
-    // After `npm ci` the next request may succeed.
+    // Do not cache the failure: the next request may succeed once `npm ci` has been run.
     bundled.delete(page);
     throw new StoreError('NOT_READY', `the ${page} could not be bundled: run "npm ci"`, { cause: error });
   }
-  throw new StoreError('NOT_FOUND', `the ${page} has no ${name}`);
+  throw new StoreError('NOT_FOUND', `the ${page} has no file named ${name}`);
 }
 
 async function bundle(page: Page): Promise<Files> {

@@ -14,13 +14,13 @@ import { json, routeWithBody, type Route } from '../route.ts';
 
 interface AboutKey {
   readonly type: ShownType;
-  /** Differs after each change. */
+  /** An opaque version id that changes with every write. */
   readonly version: string;
   readonly expiresAtMs: number;
   readonly values: number;
-  /** The size of the value on one replica. */
+  /** The size of the value in bytes, not counting replication. */
   readonly bytes: number;
-  /** Undefined for a text. */
+  /** The number of elements in a collection; undefined for a string value. */
   readonly elements: number | undefined;
 }
 
@@ -37,14 +37,14 @@ export function keyAboutRoute(node: NodeApi): Route {
       return { ...keyFieldsOf(key), type, version, values, bytes, elements, expires_at: expiresAt };
     };
     const about: AboutPage['keys'] = [];
-    // Each read brings a whole value into memory.
+    // Read in batches, because each read loads a whole value into memory.
     while (asked.length > 0)
       about.push(...(await Promise.all(asked.splice(0, clientLimits.redisKeysAtOnceMax).map(describe))));
     return json({ keys: about } satisfies AboutPage);
   });
 }
 
-/** Undefined for a missing key. */
+/** Reads a key's type, version, expiry and size; undefined if the key does not exist. */
 export async function typeOfKey(node: NodeApi, key: Uint8Array): Promise<AboutKey | undefined> {
   if (node.siblings.keys.has(keyBytes(key))) {
     const read = await node.siblings.read({ key });

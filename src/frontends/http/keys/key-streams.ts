@@ -1,15 +1,15 @@
 /**
  * Event streams about keys: change notifications and advisory locks.
  *
- *   POST /keys/watch  {"keys":[{"key":"stock/1"}],"prefixes":["cart/"]}    an event for each key that may have changed
- *   POST /keys/turn   {"keys":[{"key":"stock/1"}]}                         an event when the client gets the lock on the keys
+ *   POST /keys/watch  {"keys":[{"key":"stock/1"}],"prefixes":["cart/"]}    sends an event for each key that may have changed
+ *   POST /keys/turn   {"keys":[{"key":"stock/1"}]}                         sends an event when the client has locked the keys
  *
- * A `watch` event names its key as `POST /keys` does. The event `{}` means that any key may have changed: it is sent first, and
- * whenever a change may have been missed, and the client should then read its keys again. The empty prefix matches all keys that
- * the user may read.
+ * A `watch` event identifies its key by `key` or `key_base64`. The event `{}` means that any key may have changed, so the client should
+ * read its keys again. It is sent when the stream starts, and whenever a change may have been missed. The empty prefix matches all keys
+ * that the user may read.
  *
- * The locks are only an optimization: clients that update a key concurrently would conflict and have to retry. A lock is released
- * when its stream closes, or after a timeout (client/update-queues.ts).
+ * The locks are only an optimisation. Without them, clients that update a key concurrently would conflict and have to retry. A lock is
+ * released when its stream closes, or after a timeout (client/update-queues.ts).
  */
 
 import * as z from 'zod';
@@ -29,7 +29,7 @@ import type { HeapBudgets } from '../connection/heap-budget.ts';
 import { routeWithBody, type Route } from '../route.ts';
 
 const keysMax = 1_000;
-/** Enough for `keysMax` keys of typical length. */
+/** The body size limit. It fits `keysMax` keys of typical length. */
 const bodyBytesMax = 1 << 20;
 /** Events are coalesced for this long, because several replicas report the same change. */
 const gatheringMs = 10;
@@ -61,7 +61,8 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
       async ({ body, reply }) => {
         const names = body.keys.map((fields, index) => keyOfFields(fields, `keys.${index}.`));
         const prefixes = body.prefixes.map((prefix) => Buffer.from(prefix));
-        if (names.length + prefixes.length === 0) throw badRequest('name some keys, or prefixes of keys');
+        if (names.length + prefixes.length === 0)
+          throw badRequest('specify at least one key or prefix to watch');
         const isReadable = (key: Uint8Array): boolean => {
           const { users } = access;
           const user = reply.user && users?.presentOf(reply.user);
@@ -70,7 +71,7 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
         const mayRead = (): boolean => [...names, ...prefixes].every(isReadable);
         if (!mayRead()) throw forbidden;
         if (names.length > 0 && node.watchedKeys() + names.length > heap.watchedKeysMax) {
-          const message = `this node watches at most ${heap.watchedKeysMax} keys; retry later, or watch a prefix`;
+          const message = `this node can watch at most ${heap.watchedKeysMax} keys; retry later, or watch a prefix`;
           throw new StoreError('OVERLOADED', message, { retryable: true });
         }
         const watch = new WatchStream(isReadable, (events) => {
@@ -98,11 +99,14 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
   ];
 }
 
-const forbidden = new StoreError('PERMISSION_DENIED', 'this user may not read all of these keys');
+const forbidden = new StoreError(
+  'PERMISSION_DENIED',
+  'this user lacks read permission for one or more of these keys',
+);
 
 function checkMayWrite(user: User | undefined, names: readonly Uint8Array[]): void {
   if (names.every((key) => user?.mayWrite(key) !== false)) return;
-  throw new StoreError('PERMISSION_DENIED', 'this user may not write all of these keys');
+  throw new StoreError('PERMISSION_DENIED', 'this user lacks write permission for one or more of these keys');
 }
 
 function takeLock(

@@ -1,11 +1,12 @@
 /**
- * `GET /keys/tree`: browses the keys under a prefix, as branches split at `/` and `:`, or filtered by pattern and type.
+ * `GET /keys/tree`: browses the keys under a prefix as a tree, or searches them by pattern and type. A branch is a key prefix that ends in
+ * `/` or `:`.
  *
- * Keys are listed in the order of their hashes, so any range of them is a fair sample. A page scans a few thousand keys and reports
- * which `share` of all keys it covered. Its count for a branch, divided by that share, estimates the size of the branch. So the
- * first page shows the structure of a million keys, and a client that wants more continues with the cursor.
+ * Keys are scanned in hash order, so any range is an unbiased sample. A page scans a few thousand keys and reports the fraction of all keys
+ * that it covered, as `share`. Dividing a branch's count by that fraction estimates the size of the branch. So the first page already shows
+ * the structure of a million keys. A client can fetch further pages with the cursor.
  *
- * A sample misses small branches. The index knows all first-level branches, so the first page lists them too.
+ * A sample can miss small branches. The index tracks all top-level branches, so the first page lists those too.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -30,14 +31,14 @@ import { cursorOf, placeOfCursor } from './keys-route.ts';
 import { queryFields } from '../query-fields.ts';
 import { json, route, type Route } from '../route.ts';
 
-/** A page stops after `lookedMax` keys or `pageMs`. */
+/** A page ends after scanning `lookedMax` keys, or after `pageMs` milliseconds. */
 const lookedMax = 5_000;
 const pageMs = 150;
-/** Enough listed keys for a screen. */
+/** A page also ends once it lists this many keys, which is enough to fill a screen. */
 const namedMax = 200;
 const stepMax = 1_000;
 const readAtOnce = 50;
-/** Maximum number of first-level branches that a page lists in addition to the branches of its sample. */
+/** Maximum number of top-level branches that a page takes from the index, in addition to the sampled branches. */
 const branchesMax = 1_000;
 const spaceOfTokens = 2 ** 32;
 
@@ -51,7 +52,7 @@ interface TreeQuery {
 
 interface FoundKeys {
   readonly keys: Uint8Array[];
-  /** How many keys were seen in each branch, by the branch's name in JSON. */
+  /** The number of keys seen in each branch, indexed by `keyNameOf(branch)`. */
   readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; about?: number }>;
 }
 
@@ -108,7 +109,7 @@ export function keyTreeRoute(node: NodeApi): Route {
   });
 }
 
-/** Adds the largest first-level branches with their counts. */
+/** Adds the largest top-level branches from the index to the page, with their key counts. */
 function addFirstLevel(
   page: FoundKeys,
   { branches, isComplete }: BranchList,
@@ -124,7 +125,7 @@ function addFirstLevel(
     .toSorted((left, right) => right.keys - left.keys)
     .slice(0, branchesMax)) {
     const seen = page.branches.get(keyNameOf(branch))?.seen ?? 0;
-    // An incomplete list may count only a part of a branch, so the sample is then the better estimate.
+    // If the index's list is incomplete, its count may cover only part of a branch. The sample is then the better estimate.
     if (isComplete || seen === 0)
       page.branches.set(keyNameOf(branch), { branch, seen, about: Math.max(keys, seen) });
   }
@@ -160,7 +161,7 @@ async function addKeys(
   }
 }
 
-/** The position after the first separator that follows the prefix; undefined if the key ends there or has none. */
+/** The offset just past the first separator at or after `from`; undefined if there is no separator or it is the key's last byte. */
 function branchEndOf(key: Uint8Array, from: number): number | undefined {
   const end = segmentEnd(keyBytes(key), from);
   return end > 0 && end < key.length ? end : undefined;

@@ -1,10 +1,12 @@
 /**
- * `GET /keys`: the keys of the cluster, a page at a time, in no useful order.
+ * `GET /keys`: lists the keys of the cluster, a page at a time, in hash order.
  *
- * Like a read, a page needs R replicas of its partitions. Its `cursor` is the token (key hash) at which the next page begins. If the page
- * ends inside a key group, whose keys share a token, the cursor also holds the last listed key. So a cursor is valid on every node and
- * never expires. A key that exists throughout the scan is listed once. With a prefix, many pages may be empty. For a user who may read only
- * some keys, a page ends at a readable key; see `readable-keys.ts`.
+ * Like a read, a page needs R replicas of each partition that it covers. Its `cursor` is the token (key hash) at which the next page
+ * begins. If the page ends inside a key group, whose keys share a token, the cursor also holds the last listed key. So a cursor is valid on
+ * every node and never expires.
+ *
+ * A key that exists throughout the scan is listed exactly once. When filtering by prefix, many pages may be empty. If the user may read
+ * only some keys, each page ends at a key that the user may read; see `readable-keys.ts`.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -41,7 +43,8 @@ export function keysRoute(node: NodeApi): Route {
     return json({
       keys: page.entries.filter(isShown).map(({ key }) => keyFieldsOf(key)),
       cursor: page.next === undefined ? null : cursorOf(page.next),
-      // Without this flag, a tool that copies keys would assume that it has seen all keys.
+      // `partial` warns that the user's permissions may hide some keys. Otherwise a tool that copies keys would assume that it had seen
+      // them all.
       ...(user?.mayRead(prefix) === false ? { partial: true } : {}),
     });
   });
@@ -52,7 +55,7 @@ export function cursorOf(place: ScanPlace): string {
   return textOfToken(place) + (behind === undefined ? '' : `.${Buffer.from(behind).toString('hex')}`);
 }
 
-/** Undefined for an invalid cursor. */
+/** Parses a cursor into a scan position; undefined if the cursor is invalid. */
 export function placeOfCursor(cursor: string): ScanPlace | undefined {
   if (!/^[0-9a-f]{16}(?:\.(?:[0-9a-f]{2})+)?$/i.test(cursor)) return undefined;
   const [token = '', key] = cursor.split('.');
@@ -60,7 +63,7 @@ export function placeOfCursor(cursor: string): ScanPlace | undefined {
   return key === undefined ? place : { ...place, behind: Buffer.from(key, 'hex') };
 }
 
-/** Reads the raw query, because a prefix need not be text. Throws `BAD_REQUEST` naming the parameter. */
+/** Parses the raw query string, because a prefix may be binary. Throws `BAD_REQUEST` with the invalid parameter in the message. */
 function keysQueryOf(query: string): KeysQuery {
   let from: ScanPlace = { high: 0, low: 0 };
   let limit: number = clientLimits.keysPageMax;
@@ -79,12 +82,12 @@ function keysQueryOf(query: string): KeysQuery {
     ) {
       limit = Number(value);
     } else if (name === 'prefix') {
-      // Forms and most libraries encode a space as a plus.
+      // HTML forms and most libraries encode a space as `+`.
       prefix = percentDecode(value.replaceAll('+', ' '));
     } else {
       throw badRequest(
-        `"${part.slice(0, 64)}" is not understood; ` +
-          `the parameters are prefix, limit (1 to ${clientLimits.keysPageMax}) and cursor (from the previous page)`,
+        `invalid query parameter "${part.slice(0, 64)}"; ` +
+          `the valid parameters are prefix, limit (1 to ${clientLimits.keysPageMax}) and cursor (from the previous page)`,
       );
     }
   }

@@ -54,7 +54,7 @@ const noKey = new Uint8Array(0);
 interface KeyUpdate extends KeyChange {
   readonly isMet: (held: HeldValue | undefined) => boolean;
   readonly hasCondition: boolean;
-  /** The TTL starts at the attempt that applies the update, not when the request arrives. */
+  /** The TTL in milliseconds. It is measured from the attempt that applies the update, not from the arrival of the request. */
   readonly ttlMs: number | undefined;
 }
 
@@ -97,12 +97,12 @@ export async function answerTogether(store: Store, exchange: KeyExchange): Promi
   }
 }
 
-/** Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
+/** Validates the request and converts its changes to updates. Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
 function updatesOf(node: NodeApi, reply: Exchange, changes: readonly ChangeFields[]): readonly KeyUpdate[] {
   checkWriteHeaders(reply.requestHeaders);
   const updates = changes.map((fields, index) => updateOf(fields, `changes.${index}.`, node.wallNow()));
   const names = new Set(updates.map(({ key }) => keyText(keyBytes(key))));
-  if (names.size < updates.length) throw badRequest('a key appears twice');
+  if (names.size < updates.length) throw badRequest('a key appears twice in the transaction');
   return updates;
 }
 
@@ -123,7 +123,7 @@ async function changeAll(store: Store, reply: Exchange, updates: readonly KeyUpd
   if (outcome.kind === 'repeated') return reply.send(204, ['ETag', entityTagOf(outcome.attempt)]);
   if (outcome.answer === undefined) return reply.send(204, versionHeaders(outcome.dot, outcome));
   const name = JSON.stringify(Buffer.from(outcome.answer).toString());
-  const message = `the condition of ${name} does not hold, so nothing was changed`;
+  const message = `the condition on key ${name} does not hold, so nothing was changed`;
   reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
 }
 
@@ -137,10 +137,13 @@ function checkRights(user: User | undefined, updates: readonly KeyUpdate[]): voi
     (kind === 'keep' || user?.mayWrite(key) !== false) &&
     ((kind !== 'keep' && !hasCondition) || user?.mayRead(key) !== false);
   if (!updates.every(mayDo))
-    throw new StoreError('PERMISSION_DENIED', 'this user may not read or write all of these keys');
+    throw new StoreError(
+      'PERMISSION_DENIED',
+      'this user lacks read or write permission for one or more of these keys',
+    );
 }
 
-/** Throws `BAD_REQUEST` naming the field. */
+/** Converts one change to an update. Throws `BAD_REQUEST` with the invalid field in the message. */
 function updateOf(fields: ChangeFields, within: string, nowMs: number): KeyUpdate {
   const { if_match: wanted, if_absent: isNew = false } = fields;
   const dots = wanted === undefined ? undefined : dotsOfEntityTags(wanted);
@@ -170,7 +173,7 @@ function changeOf(fields: ChangeFields, within: string, nowMs: number): Change {
     const [name] = Object.entries({ content_type: contentType, ttl, expires_at: expiresAt }).flatMap(
       ([field, given]) => (given === undefined ? [] : [field]),
     );
-    if (name !== undefined) throw badRequest(`${within}${name} needs a value beside it`);
+    if (name !== undefined) throw badRequest(`${within}${name} requires value or value_base64`);
     return { kind: 'keep' };
   }
   return {

@@ -61,7 +61,7 @@ test('counters, conditions, items, deletes and transactions are forwarded to the
   const refused = await us.request('POST', '/keys', { body: JSON.stringify(unmet), headers: json });
   assert.deepEqual(
     [refused.status, refused.body.toString().trim()],
-    [412, 'the condition of "m" does not hold, so nothing was changed'],
+    [412, 'the condition on key "m" does not hold, so nothing was changed'],
   );
   assert.equal((await us.request('DELETE', '/kv/m')).status, 204);
   assert.equal((await eu.request('GET', '/kv/m')).status, 404);
