@@ -30,7 +30,7 @@ interface Why {
   readonly hints: readonly (Copy & { readonly holder: string; readonly target: string })[];
 }
 
-/** Distinguishes the browser windows of one user. */
+/** A random id that distinguishes this browser window from the user's other windows. */
 const ownWindow = Math.random().toString(36).slice(2);
 const everyMs = 2_000;
 
@@ -101,7 +101,7 @@ export function AboutKey({
   );
 }
 
-/** If the newest version is later than the remembered write, an unknown client wrote it. */
+/** Describes the key's last writer. If the newest version is later than the last logged write, its client is shown as unknown. */
 function lastWriter(activity: ActivityPage | undefined, why: Why | undefined): JSX.Element | string {
   const writer = activity?.writer ?? undefined;
   const newest = why?.newest ?? undefined;
@@ -128,7 +128,7 @@ function Holders({ why }: { readonly why: Why }): JSX.Element {
   );
   const copies = shown.map(({ id, state, failure, copy }) => {
     const isWell = state === 'answered';
-    const holds = isWell ? (failure ?? heldOf(copy)) : 'not known';
+    const holds = isWell ? (failure ?? heldOf(copy)) : 'unknown';
     return { node: id, isWell, holds, came: copy?.came ?? (isWell ? '' : `is ${state}`) };
   });
   const hints = why.hints.map(({ holder, target, came }) => ({
@@ -171,7 +171,9 @@ function heldOf(copy: Copy | null): string {
   return what + (copy.newest ? 'newest' : 'older');
 }
 
-/** Polls `/debug/why`. Undefined if the user lacks the permission, and while the request fails. */
+/**
+ * Polls `/debug/why` for the state of the key's replicas. Returns undefined while the request fails, for example for lack of permission.
+ */
 function useWhy(name: string): Why | undefined {
   const { value, problem } = useReading(() => ask<Why>(`debug/why?${keyQueryOf(name)}`), [name], everyMs);
   return problem === '' ? value : undefined;

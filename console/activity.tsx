@@ -28,7 +28,7 @@ interface ActivityProps {
   readonly onOpen: (name: string) => void;
 }
 
-/** Intervals between scans for queues: short while the Queues tab is open. */
+/** The interval between scans for queues: `often` while the Queues tab is open, otherwise `rarely`. */
 const lookMs = { rarely: 5_000, often: 1_000 } as const;
 
 export function Activity({ seen, found, tab, onTab, onOpen }: ActivityProps): JSX.Element {
@@ -68,7 +68,7 @@ export function Activity({ seen, found, tab, onTab, onOpen }: ActivityProps): JS
         ))}
       </div>
       <div id="panel" class={tab} role="tabpanel" aria-labelledby={`tab-${tab}`} tabIndex={0}>
-        {/* Its answers outlast a look at another tab. */}
+        {/* Hidden rather than unmounted, so that its output survives switching tabs. */}
         <div class="terminal" hidden={tab !== 'commands'}>
           <CommandLine node={seen.cluster?.id ?? ''} />
         </div>
@@ -99,7 +99,7 @@ const client: Column<NotedRow> = { title: 'Client', kind: 'wide', cell: (request
 const node: Column<NotedRow> = { title: 'Node', kind: 'wide', cell: (request) => request.node };
 const cause: Column<NotedRow> = { title: 'Cause', kind: 'wide grow', cell: (request) => request.cause };
 
-/** The column for the request. On a narrow screen it also shows `narrowText`, in place of the hidden columns. */
+/** The Request column. Narrow screens hide some of the other columns, so there it also shows `narrowText`. */
 function requestColumn(narrowText: (request: NotedRequest) => string): Column<NotedRow> {
   return {
     title: 'Request',
@@ -151,7 +151,7 @@ function Requests({
   );
 }
 
-/** Shows a request, as a link to its key if it has a key. */
+/** Renders a request. If the request names a key, it is a link to that key. */
 function Request({ onOpen, ...request }: NotedRow): JSX.Element {
   if (request.key === undefined && request.key_base64 === undefined) return <>{request.request}</>;
   return (
@@ -161,7 +161,7 @@ function Request({ onOpen, ...request }: NotedRow): JSX.Element {
   );
 }
 
-/** The queues found so far. Their last counts stay while the node is unreachable. */
+/** Polls for BullMQ queues and their job counts. While the node is unreachable, returns the last known counts. */
 export function useQueues(tab: Tab): FoundQueues {
   const [search] = useState(() => new QueueSearch());
   const read = async (): Promise<FoundQueues> => ({
@@ -176,8 +176,8 @@ function Queues({ queues, share, onOpen }: FoundQueues & Pick<ActivityProps, 'on
   if (queues.length === 0 && share < 1)
     return (
       <p>
-        Scanning for BullMQ queues: {Math.floor(100 * share)} % of all keys scanned. To open the queue “mails”
-        now, type “bull:mails” on the left and press Open.
+        Scanning for BullMQ queues: {Math.floor(100 * share)} % of all keys scanned. To open a queue such as
+        “mails” directly, type “bull:mails” in the search box and press Open.
       </p>
     );
   if (queues.length === 0) return <p>No BullMQ queues were found under the prefix “bull:”.</p>;
@@ -223,7 +223,7 @@ interface Heard {
 
 const heardMax = 200;
 
-/** The pub/sub tab. It is subscribed only while it is shown. */
+/** The pub/sub tab. It holds a subscription only while it is visible. */
 function Messages(): JSX.Element {
   const [pattern, setPattern] = useState('*');
   const [wanted, setWanted] = useState('*');

@@ -19,16 +19,16 @@ export interface Readiness {
   readonly message: string;
 }
 
-/** The node's latest replies. */
+/** The latest cluster state and request lists received from the node. */
 export interface Seen {
-  /** Undefined for a user without the monitor permission, and before the first reply. */
+  /** The cluster state. Undefined before the first reply, or if the user lacks the monitor permission. */
   readonly cluster: ClusterFigures | undefined;
   readonly requests: RequestsPage;
   readonly caches: CachesPage['caches'];
   readonly person: UserPage | undefined;
-  /** Whether reads and writes work, for users without the monitor permission. */
+  /** Whether reads and writes are available. Fetched only for users who lack the monitor permission. */
   readonly ready: Readiness | undefined;
-  /** The node that serves this page is unreachable. */
+  /** Whether the node that served this page is unreachable. */
   readonly isAbsent: boolean;
   readonly atMs: number;
 }
@@ -83,12 +83,12 @@ async function look(last: Seen): Promise<Seen> {
   }
 }
 
-/** `/ready` replies with 503 when there is no quorum, and the body is needed then too. */
+/** Fetches `/ready`. It calls `fetch` directly because the body is needed even if the status is 503 (no quorum). */
 async function readiness(): Promise<Seen['ready']> {
   try {
     const reply = await fetch('ready', { signal: AbortSignal.timeout(answerMs) });
     return (await reply.json()) as Seen['ready'];
   } catch {
-    throw new Absence('The node does not answer.');
+    throw new Absence('The node is not responding.');
   }
 }

@@ -1,4 +1,4 @@
-/** Reads hashes, lists, sets and sorted sets in pages, and changes them an element at a time. */
+/** Reads hashes, lists, sets and sorted sets page by page, and applies edits to individual elements. */
 
 import {
   hashPlanner,
@@ -28,7 +28,7 @@ export interface CollectionKind {
   /** Whether the first column shows each element's position. */
   readonly hasPlaces: boolean;
   readonly read: (name: string, from: string) => Promise<Page>;
-  /** Finds the elements that contain a text, or in a list the items that equal it. */
+  /** Finds the elements that contain `text`. In a list, only exact matches are found. */
   readonly find: (name: string, text: string) => Promise<readonly Element[]>;
   readonly planner: Planner;
 }
@@ -100,7 +100,7 @@ function pairsOf(reply: Reply): readonly Element[] {
   return items.flatMap((id, at) => (at % 2 === 0 ? [{ id, cells: [id, items[at + 1] ?? ''] }] : []));
 }
 
-/** Adds the expiry to each field of a hash, as its third cell. */
+/** Appends each hash field's expiry to its row, as the third cell. */
 async function withExpiries(name: string, fields: readonly Element[]): Promise<readonly Element[]> {
   if (fields.length === 0) return fields;
   const times = listOf(
@@ -135,7 +135,7 @@ async function scanned(
   return { elements: elementsOf(found), next: next === '0' ? undefined : next };
 }
 
-/** Scans until a page of matches is found, or for five seconds. */
+/** Scans the collection for `text`. Stops once it has a full page of matches, or after five seconds. */
 async function searched(
   scan: Scan,
   name: string,
@@ -156,11 +156,11 @@ async function searched(
   return found;
 }
 
-/** Another client has changed an element that an edit would replace. */
+/** Thrown if another client has changed an element since it was loaded for editing. */
 export class Overtaken extends Error {
-  /** The index of the edit. */
+  /** The index of the conflicting edit. */
   readonly edit: number;
-  /** The value or score that the element has now; undefined if it is gone. */
+  /** The element's current value or score; undefined if the element was removed. */
   readonly found: string | undefined;
 
   constructor(edit: number, found: string | undefined) {
@@ -171,8 +171,9 @@ export class Overtaken extends Error {
 }
 
 /**
- * Runs the checks and then the commands, atomically. Both come as plain arguments, since JSON cannot hold all bytes; each list is
- * preceded by its length. If a check fails, returns its number and the value that it found.
+ * A Lua script that atomically runs a plan's checks and then its commands. Both are passed as a flat argument list, because JSON cannot
+ * hold arbitrary bytes. Each list and each command is preceded by its length. If a check fails, the script returns the check's number and
+ * the actual value.
  */
 const script = `
 local at = 0
@@ -192,7 +193,9 @@ end
 for each = 1, tonumber(take()) do call() end
 return 'OK'`;
 
-/** Applies all edits atomically. Throws `Overtaken`, and an `Error` if an edit would overwrite another element. */
+/**
+ * Applies all edits atomically. Throws `Overtaken` on a concurrent change, and a plain `Error` if an edit would overwrite another element.
+ */
 export async function applyEdits(name: string, kind: CollectionKind, edits: readonly Edit[]): Promise<void> {
   const { checks, calls } = kind.planner.plan(edits);
   const wordsOf = (call: Call): Call => [call.length, ...call];

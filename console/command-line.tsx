@@ -1,4 +1,4 @@
-/** A command line for Redis commands, with the syntax and output of `redis-cli`, completion and history. */
+/** A Redis command line with completion and history. Its syntax and output match `redis-cli`. */
 
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -13,7 +13,7 @@ interface Answered {
   readonly tookMs: number | undefined;
 }
 
-/** "KEYS *" may take a while. */
+/** The command timeout. It is long because commands such as `KEYS *` can be slow. */
 const longestMs = 60_000;
 const historyMax = 100;
 const answersMax = 50;
@@ -26,7 +26,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
   const [text, setText] = useState('');
   const [answers, setAnswers] = useState<readonly Answered[]>([]);
   const [history, setHistory] = useState<readonly string[]>(storedHistory);
-  /** The position in the history that the arrow keys have reached. */
+  /** How many entries back in the history the user has moved with the arrow keys. */
   const [back, setBack] = useState(0);
   const log = useRef<HTMLDivElement>(null);
   useEffect(() => {
@@ -38,7 +38,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
     const command = text.trim();
     if (command === '') return;
     const isForAll = deletesAllKeys(command);
-    if (isForAll && !confirm('Delete all keys of the cluster?')) return;
+    if (isForAll && !confirm('Delete all keys in the cluster?')) return;
     setText('');
     setBack(0);
     const kept = [command, ...history.filter((other) => other !== command)].slice(0, historyMax);
@@ -81,7 +81,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
       : exact.syntax;
   return (
     <>
-      <div class="answers" role="log" aria-label="Answers" tabIndex={0} ref={log}>
+      <div class="answers" role="log" aria-label="Command output" tabIndex={0} ref={log}>
         {answers.map(({ command, answer, tookMs }, at) => (
           <div key={at}>
             <b>{command}</b>{' '}
@@ -116,12 +116,12 @@ function deletesAllKeys(line: string): boolean {
     const [name] = wordsOf(line);
     return typeof name === 'string' && /^flush(?:all|db)$/i.test(name);
   } catch {
-    // A line that can't be split is not run.
+    // A line that cannot be parsed is never executed.
     return false;
   }
 }
 
-/** A reply as `redis-cli` shows it. */
+/** Formats a reply as `redis-cli` does. */
 function replyText(reply: Reply, indent = ''): string {
   if (reply === null) return '(nil)';
   if (typeof reply === 'number') return `(integer) ${reply}`;
@@ -138,7 +138,7 @@ function replyText(reply: Reply, indent = ''): string {
     .join('\n');
 }
 
-/** Commands may contain secrets, so the history lasts only as long as the browser tab. */
+/** Loads the command history. Commands may contain secrets, so it is stored in `sessionStorage`, which is cleared when the tab closes. */
 function storedHistory(): readonly string[] {
   try {
     return JSON.parse(sessionStorage.getItem(storageKey) ?? '[]') as readonly string[];
@@ -151,6 +151,6 @@ function store(history: readonly string[]): void {
   try {
     sessionStorage.setItem(storageKey, JSON.stringify(history));
   } catch {
-    // The browser allows no storage for this page.
+    // Storage is unavailable, so the history is not saved.
   }
 }

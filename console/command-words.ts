@@ -1,19 +1,22 @@
-/** Splits a typed line into the arguments of a command, with the quotes and escapes of `redis-cli`. */
+/** Splits an input line into command arguments, following the quoting and escaping rules of `redis-cli`. */
 
 import { base64Of } from './key-names.ts';
 import type { Word } from './node.ts';
 
-/** An argument is unquoted text that may end with one quoted part. */
+/** Matches one argument: unquoted text, optionally followed by one quoted part. */
 const word = /([^ \t\r\n"']*)(?:"((?:\\.|[^"\\])*)"|'((?:\\'|\\(?!')|[^'\\])*)')?(?:[ \t\r\n]+|$)/suy;
 const letters: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
 
-/** Throws if a quote is not closed, or not followed by a space. */
+/** Splits a line into arguments. Throws if a quote is left open, or if a closing quote is directly followed by more text. */
 export function wordsOf(line: string): readonly Word[] {
   const text = line.trimStart();
   const words: Word[] = [];
   for (word.lastIndex = 0; word.lastIndex < text.length;) {
     const match = word.exec(text);
-    if (match === null) throw new Error('Invalid argument(s): a quote must be closed at the end of its word');
+    if (match === null)
+      throw new Error(
+        'Invalid argument(s): each quote must be closed, and the closing quote must end the argument',
+      );
     const [, bare = '', double, single = ''] = match;
     words.push(
       double === undefined
@@ -24,7 +27,7 @@ export function wordsOf(line: string): readonly Word[] {
   return words;
 }
 
-/** `\xNN` is one byte, not a character. */
+/** Decodes the escapes in a double-quoted string into bytes. `\xNN` denotes one byte, not one character. */
 function unescaped(quoted: string): readonly number[] {
   return [...quoted.matchAll(/\\x([\da-fA-F]{2})|\\(.)|[^\\]+/gsu)].flatMap(([plain, hex, escaped]) => {
     if (hex !== undefined) return Number.parseInt(hex, 16);

@@ -15,11 +15,11 @@ import { Keys, useKeyTree } from './keys.tsx';
 import { isQueueName } from './queues.ts';
 import { troubleOf } from './trouble.ts';
 
-/** The panes. A phone shows one at a time. */
+/** The panes of the console. On a phone, only one is shown at a time. */
 const parts = [
   ['keys', 'Keys'],
   ['value', 'Value'],
-  ['about', 'About it'],
+  ['about', 'Details'],
   ['activity', 'Activity'],
 ] as const;
 type Part = (typeof parts)[number][0];
@@ -36,14 +36,14 @@ function Console(): JSX.Element {
   const trouble = troubleOf(seen);
   const isTroubled = trouble !== undefined;
   const hasFailures = seen.requests.failed_last_minute > 0;
-  /** Nothing was chosen or typed since the page was opened. */
+  /** True until the user first selects or types something. */
   const isUntouched = useRef(true);
 
   useEffect(() => {
     document.title = trouble === undefined ? 'mini-dynamo' : `${trouble.what.title} – mini-dynamo`;
   }, [trouble?.what.title]);
   useEffect(() => {
-    // Switch to the failed requests, unless the user is working with the page.
+    // Switch to the Failed tab, unless the user has already interacted with the page.
     if (!isUntouched.current || !hasFailures) return;
     setTab('failed');
     if (chosen === '') setPart('activity');
@@ -74,7 +74,9 @@ function Console(): JSX.Element {
         <Keys tree={tree} queues={found.queues} chosen={chosen} onChoose={choose} />
         <section class="value" aria-label="Value">
           {chosen === '' ? (
-            <p class="facts faint">Choose a key on the left, or type its name there and press Enter.</p>
+            <p class="facts faint">
+              Choose a key on the left, or type its name in the search box and press Enter.
+            </p>
           ) : (
             <KeyView
               key={chosen}
@@ -112,7 +114,7 @@ function Console(): JSX.Element {
           onOpen={choose}
         />
       </main>
-      <nav class="parts" aria-label="Parts of the console">
+      <nav class="parts" aria-label="Console panes">
         {parts.map(([name, title]) => (
           <button key={name} type="button" aria-current={name === part} onClick={() => openPart(name)}>
             {title}
@@ -136,12 +138,12 @@ function useWindowEvents(onKey: (name: string) => void): void {
   }, []);
 }
 
-/** A queue consists of several keys. Its `meta` key exists for the queue's whole lifetime. */
+/** Maps a queue name to the queue's `meta` key, which exists for as long as the queue does. Other names are returned unchanged. */
 function queueKeyOf(name: string): string {
   return isQueueName(name) ? `${name}:meta` : name;
 }
 
-/** The key in the URL fragment, which lets a link or a reload open the same key. */
+/** Reads the selected key from the URL fragment. It is stored there so that a link or a reload opens the same key. */
 function keyOfAddress(): string {
   const [, name = ''] = /^#key=(.+)$/.exec(location.hash) ?? [];
   try {
@@ -151,7 +153,10 @@ function keyOfAddress(): string {
   }
 }
 
-/** The element that F6 focuses in each pane. There are no single-letter shortcuts, so none interferes with typing. */
+/**
+ * For each pane, its selector and the element that F6 focuses. The console has no single-letter shortcuts, as they would interfere with
+ * typing.
+ */
 const stops = [
   ['.keys', '#key'],
   ['.value', '.value :is(textarea, input, button)'],

@@ -10,7 +10,7 @@ export type AboutValue = AboutPage['keys'][number] & {
 export interface EditorProps {
   readonly name: string;
   readonly about: AboutValue;
-  /** Differs after each change of the key. */
+  /** An opaque string that changes whenever the key is modified. */
   readonly version: string;
   readonly mayWrite: boolean;
   readonly onSaved: () => void;

@@ -1,38 +1,38 @@
 /**
  * Turns the edited rows of a collection into checks and commands that make the stored collection match the edited table.
  *
- * Edits are planned together, since one row may be renamed to another row's old name. All writes come before the removals, because a
- * collection that became empty in between would be deleted and lose its expiry.
+ * Edits are planned together, since one row may be renamed to another row's old name. Writes run before removals, because a collection that
+ * became empty, even briefly, would be deleted and lose its expiry.
  */
 
 import { wordOf, type Word } from './node.ts';
 import { msOfDuration } from './text.ts';
 
-/** An element as the table shows it, with its editable cells. */
+/** A collection element as a table row with editable cells. */
 export interface Element {
-  /** The name by which the store finds it: a field, a position or a member. */
+  /** Identifies the element in commands: a hash field, a list index or a set member. */
   readonly id: string;
   readonly cells: readonly string[];
-  /** When a field of a hash expires, in wall milliseconds. Its third cell shows the expiry, and is empty for never. */
+  /** The expiry time of a hash field (wall ms). The row's third cell shows it, and is empty if the field never expires. */
   readonly expiresAtMs?: number;
 }
 
-/** `before` is undefined for a new element, and `after` for a removed element. */
+/** A change to one element. `before` is undefined for an insertion, and `after` is undefined for a removal. */
 export interface Edit {
   readonly before: Element | undefined;
   readonly after: readonly string[] | undefined;
 }
 
-/** A command without its key argument, which is the same for all commands of a plan. */
+/** A Redis command without its key argument. All commands in a plan use the same key. */
 export type Call = readonly Word[];
 
 export interface Check {
-  /** The index of its edit. */
+  /** The index of the edit that this check guards. */
   readonly edit: number;
   readonly call: Call;
   /** The expected reply; undefined for nil. */
   readonly is: string | undefined;
-  /** Set if the check is that no element has this name yet. */
+  /** The name that must be unused, if this check guards against overwriting another element. */
   readonly freeName?: string;
 }
 
@@ -47,10 +47,12 @@ export interface Planner {
   readonly nameOf?: (cells: readonly string[]) => string;
 }
 
-/** The commands of a collection whose elements have names. */
+/** The commands for a collection whose elements have unique names: a hash, set or sorted set. */
 interface NamedElements {
   readonly nameAt: number;
-  /** The command that reads an element, and its expected reply for given cells or for a missing element. */
+  /**
+   * The command that reads one element. `reply` returns its expected reply, given the element's cells or undefined for a missing element.
+   */
   readonly read: string;
   readonly reply: (cells: readonly string[] | undefined) => string | undefined;
   readonly write: (cells: readonly string[], before: Element | undefined) => Call;
@@ -65,7 +67,7 @@ export const hashPlanner: Planner = namedPlanner({
   remove: 'HDEL',
 });
 
-/** A field keeps its expiry, even when it is renamed, unless the expiry cell was edited. */
+/** Builds the command that writes a hash field. The field keeps its expiry, even if renamed, unless the user edited the expiry cell. */
 function writeField(
   [name = '', value = '', expires = '']: readonly string[],
   before: Element | undefined,
@@ -116,7 +118,7 @@ export const listPlanner: Planner = {
   },
 };
 
-/** A name that several edited rows have; undefined if there is none. */
+/** Returns a name that occurs in more than one edited row, or undefined if all names are unique. */
 export function duplicateName({ nameOf }: Planner, edits: readonly Edit[]): string | undefined {
   if (nameOf === undefined) return undefined;
   const names = edits.flatMap(({ after }) => (after === undefined ? [] : nameOf(after)));

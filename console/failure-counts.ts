@@ -1,14 +1,14 @@
-/** The numbers of failed and slow requests. Nodes list only the latest ones, so the length of a list may be a lower bound. */
+/** Counts failed and slow requests. Nodes list only their most recent requests, so a count may be a lower bound. */
 
 import type { RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
 
 export interface RequestCount {
   readonly count: number;
-  /** There may be more. */
+  /** Whether the true count may be higher than `count`. */
   readonly isLowerBound: boolean;
 }
 
-/** A node lists up to 50 failures per second, and by default 128 slow requests. Shorter lists are complete. */
+/** The smallest lengths at which a list may be truncated: a node lists up to 50 failures per second and, by default, 128 slow requests. */
 const failuresListedMin = 50;
 const slowListedMin = 128;
 
@@ -22,7 +22,7 @@ export function slowCount({ slow }: RequestsPage): RequestCount {
   return { count: slow.length, isLowerBound: slow.length >= slowListedMin };
 }
 
-/** `12`, or `200+`. */
+/** Formats a count as `12`, or as `200+` if it is a lower bound. */
 export function countText({ count, isLowerBound }: RequestCount): string {
   return `${count.toLocaleString('en')}${isLowerBound ? '+' : ''}`;
 }

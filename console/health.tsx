@@ -31,7 +31,7 @@ export function Top({ seen }: { readonly seen: Seen }): JSX.Element {
       )}
       {typeof person?.name === 'string' && (
         <span class="person faint">
-          {person.name}, {person.admin ? 'admin' : person.writes ? 'may write' : 'may read'}
+          {person.name}, {person.admin ? 'admin' : person.writes ? 'read-write' : 'read-only'}
         </span>
       )}
       <a href="ui/playground/">Playground</a>
@@ -39,7 +39,7 @@ export function Top({ seen }: { readonly seen: Seen }): JSX.Element {
   );
 }
 
-/** A node's state as a shape, so that it does not depend on colour. */
+/** Shows a node's state as a shape, so that it can be read without relying on colour. */
 export function Mark({ member }: { readonly member: Pick<Member, 'state'> }): JSX.Element {
   return <i class={isWell(member) ? 'mark' : 'mark down'} />;
 }
@@ -52,16 +52,16 @@ function Health({ seen }: { readonly seen: Seen }): JSX.Element {
   const { cluster, requests, isAbsent, atMs } = seen;
   const isTroubled = troubleOf(seen) !== undefined;
   let text = 'Connecting…';
-  if (isTroubled) text = isAbsent || cluster === undefined ? '' : `Seen by ${cluster.id}`;
+  if (isTroubled) text = isAbsent || cluster === undefined ? '' : `Reported by ${cluster.id}`;
   else if (cluster !== undefined) {
     const count = cluster.members.length;
     const up = count === 1 ? 'The node is up' : `All ${count} nodes are up`;
     const failed = failedCount(requests);
     text =
       failed.count === 0
-        ? `${up}, and nothing failed for 10 minutes.`
+        ? `${up}, and no request failed in the last 10 minutes.`
         : `${up}. ${failed.isLowerBound ? 'At least ' : ''}${several(failed.count, 'request')} failed in the last 10 minutes.`;
-  } else if (atMs > 0) text = 'The store works.';
+  } else if (atMs > 0) text = 'The cluster is available.';
   return (
     <p class="health">
       <strong role="status" class={isTroubled ? 'faint' : ''}>
@@ -81,8 +81,8 @@ function loadOf({ members }: ClusterFigures): string {
   const rate = latest.reduce((sum, each) => sum + each.rate, 0);
   if (rate < 1) return '';
   const answerMs = latest.reduce((sum, each) => sum + each.rate * each.answerMs, 0) / rate;
-  const requests = `${countOf(Math.round(rate))} ${Math.round(rate) === 1 ? 'request' : 'requests'} a second`;
-  return answerMs === 0 ? requests : `${requests}, ${Number(answerMs.toPrecision(2))} ms each`;
+  const requests = `${countOf(Math.round(rate))} ${Math.round(rate) === 1 ? 'request' : 'requests'} per second`;
+  return answerMs === 0 ? requests : `${requests}, ${Number(answerMs.toPrecision(2))} ms average latency`;
 }
 
 function Nodes({ cluster, seen }: { readonly cluster: ClusterFigures; readonly seen: Seen }): JSX.Element {
@@ -127,7 +127,7 @@ function Nodes({ cluster, seen }: { readonly cluster: ClusterFigures; readonly s
         <li>
           {quorum.n === 1 ? 'One replica' : `${quorum.n} replicas`} of each key · version{' '}
           {programs.join(' and ') || 'unknown'}, compatibility level {level}
-          {prefixes.length > 0 && ` · siblings under ${prefixes.join(', ')}`} · seen by {cluster.id}
+          {prefixes.length > 0 && ` · siblings under ${prefixes.join(', ')}`} · reported by {cluster.id}
         </li>
       </ul>
     </div>
@@ -192,7 +192,7 @@ export function Alarm({ seen }: { readonly seen: Seen }): JSX.Element | null {
   );
 }
 
-/** One client's failures, with a chart of the last minute that shows whether they continue. */
+/** One client's failures, with a chart of the last minute that shows whether they are still occurring. */
 function HurtClient({ hurt }: { readonly hurt: Hurt }): JSX.Element {
   const highest = Math.max(1, ...hurt.seconds);
   const bars = hurt.seconds.flatMap((count, second) =>

@@ -3,16 +3,19 @@
  * 1234567890123456789.
  */
 
-/** A value as it was written: the text of a string, number or literal, the items of an array, or fields by their quoted names. */
+/**
+ * A parsed JSON value that keeps its source text. A scalar is its token, an array is a list of items, and an object is a map keyed by
+ * quoted field name.
+ */
 export type JsonTree = string | readonly JsonTree[] | ReadonlyMap<string, JsonTree>;
 
-/** JSON on one line: without spaces, or with a space after each comma and colon, as Python writes it. */
+/** The style of single-line JSON: no spaces, or a space after each comma and colon, as Python writes it. */
 export type LineStyle = 'compact' | 'spaced';
 
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
-/** Deeper levels are not indented further, so that the text grows only linearly. */
+/** The maximum indentation level. The cap keeps the output size linear in the input size. */
 const indentsMax = 32;
-/** The depth is limited because trees are traversed recursively. */
+/** The maximum nesting depth of a tree. Trees are traversed recursively, so a deeper tree could overflow the stack. */
 const treeDepthMax = 500;
 
 export function isJson(text: string): boolean {
@@ -24,13 +27,13 @@ export function isJson(text: string): boolean {
   }
 }
 
-/** The style in which `oneLineJson` reproduces the text. Undefined for any other layout, and for invalid JSON. */
+/** Detects the style of single-line JSON. Returns undefined if the text is invalid or matches neither style exactly. */
 export function lineStyleOf(text: string): LineStyle | undefined {
   if (!isJson(text)) return undefined;
   return (['compact', 'spaced'] as const).find((style) => oneLineJson(text, style) === text);
 }
 
-/** Valid JSON on one line. */
+/** Reformats valid JSON as a single line. */
 export function oneLineJson(text: string, style: LineStyle): string {
   const blank = style === 'spaced' ? ' ' : '';
   return tokensOf(text)
@@ -38,12 +41,12 @@ export function oneLineJson(text: string, style: LineStyle): string {
     .join('');
 }
 
-/** Pretty-prints single-line JSON; undefined for any other text. */
+/** Pretty-prints single-line JSON. Returns undefined for any other text. */
 export function prettyJson(text: string): string | undefined {
   return lineStyleOf(text) === undefined ? undefined : indented(tokensOf(text));
 }
 
-/** Undefined for invalid JSON, and for JSON that is nested too deeply. */
+/** Parses JSON into a tree. Returns undefined if the JSON is invalid or nested too deeply. */
 export function treeOf(text: string): JsonTree | undefined {
   if (!isJson(text)) return undefined;
   const tokens = tokensOf(text).filter((each) => each !== ',' && each !== ':');
@@ -66,7 +69,7 @@ export function treeOf(text: string): JsonTree | undefined {
   return next();
 }
 
-/** A tree as compact JSON. `leafText` may rewrite strings, numbers and literals. */
+/** Serialises a tree as compact JSON. `leafText` can rewrite each string, number and literal. */
 export function textOfTree(tree: JsonTree, leafText = (leaf: string): string => leaf): string {
   if (typeof tree === 'string') return leafText(tree);
   if (!isFields(tree)) return `[${tree.map((item) => textOfTree(item, leafText)).join()}]`;
@@ -77,7 +80,7 @@ export function isFields(tree: JsonTree): tree is ReadonlyMap<string, JsonTree> 
   return tree instanceof Map;
 }
 
-/** Normalizes the escapes of a string token. Other tokens are returned unchanged. */
+/** Normalises the escapes of a string token. Other tokens are returned unchanged. */
 export function normalString(leaf: string): string {
   return leaf.startsWith('"') ? JSON.stringify(JSON.parse(leaf)) : leaf;
 }
@@ -86,7 +89,7 @@ function tokensOf(text: string): readonly string[] {
   return text.match(token) ?? [];
 }
 
-/** The layout of `JSON.stringify(value, null, 2)`. */
+/** Indents tokens as `JSON.stringify(value, null, 2)` would. */
 function indented(tokens: readonly string[]): string {
   let [text, depth] = ['', 0];
   for (const [at, each] of tokens.entries()) {

@@ -1,4 +1,4 @@
-/** Converts between keys as users see and type them, and keys as requests name them. */
+/** Converts between the display name of a key, which users see and type, and its encoding in requests. */
 
 const base64Prefix = 'base64:';
 
@@ -8,15 +8,15 @@ export interface KeyFields {
 }
 
 /**
- * A key as text. It is shown as `base64:…` if it is not UTF-8, already has that prefix, or contains a line break. Line breaks need the
- * encoding because an input field drops them, and the console would then read, write or delete a different key.
+ * Returns a key's display name. The name has the form `base64:…` if the key is not UTF-8, itself starts with `base64:`, or contains a line
+ * break. Line breaks must be encoded because an input field strips them, and the console would then read, write or delete a different key.
  */
 export function nameOf({ key: text, key_base64: encoded }: KeyFields): string {
   if (text !== undefined && !text.startsWith(base64Prefix) && !/[\r\n]/.test(text)) return text;
   return base64Prefix + (encoded ?? base64Of(new TextEncoder().encode(text)));
 }
 
-/** Throws if the text after `base64:` is not valid base64. */
+/** Converts a display name to the key's bytes. Throws if the text after `base64:` is not valid base64. */
 export function bytesOf(name: string): Uint8Array<ArrayBuffer> {
   if (!name.startsWith(base64Prefix)) return new TextEncoder().encode(name);
   try {
@@ -28,7 +28,7 @@ export function bytesOf(name: string): Uint8Array<ArrayBuffer> {
   }
 }
 
-/** The fields by which a request in JSON names a key. */
+/** Returns the `key` or `key_base64` field that identifies a key in a JSON request. */
 export function fieldsOfKey(name: string): KeyFields {
   return name.startsWith(base64Prefix) ? { key_base64: base64Of(bytesOf(name)) } : { key: name };
 }
@@ -36,11 +36,12 @@ export function fieldsOfKey(name: string): KeyFields {
 /** The URL path of a key. */
 export function pathOf(name: string): string {
   // Browsers resolve these two names as relative path segments, however they are escaped.
-  if (name === '.' || name === '..') throw new Error('Browsers cannot send this key; use mini-dynamo get.');
+  if (name === '.' || name === '..')
+    throw new Error('A browser cannot request the keys “.” and “..”. Use mini-dynamo get instead.');
   return `kv/${escaped(name)}`;
 }
 
-/** Every byte of a name, escaped for a path or a query. */
+/** Percent-encodes every byte of a key, for use in a URL path or query. */
 export function escaped(name: string): string {
   return Array.from(bytesOf(name), (byte) => `%${byte.toString(16).padStart(2, '0')}`).join('');
 }

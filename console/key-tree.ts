@@ -1,13 +1,14 @@
 /**
- * The key tree, loaded as far as the user has expanded it. The node returns pages: each page covers a few thousand keys and reports what
- * fraction of all keys that is (`share`). So the key counts of branches are estimates until the scan is complete.
+ * The key tree, loaded lazily as the user expands it. A branch is a key prefix that ends in `/` or `:`. The node scans keys in pages of a
+ * few thousand, and reports the fraction of all keys that each page covers (`share`). A branch's key count is extrapolated from that
+ * fraction until the scan is complete.
  */
 
 import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
 import { escaped, nameOf } from './key-names.ts';
 import { ask, messageOf } from './node.ts';
 
-/** A row of the tree. A `more` row continues the scan where it stopped. */
+/** A row of the tree. Clicking a `more` row resumes a paused scan. */
 export type Row =
   | {
       readonly kind: 'branch';
@@ -21,13 +22,13 @@ export type Row =
   | { readonly kind: 'more'; readonly name: string; readonly level: number; readonly label: string };
 
 const order = new Intl.Collator('en', { numeric: true });
-/** Keys of a branch that are shown at first. */
+/** A scan pauses once it has found this many new keys. */
 const keysAtOnce = 200;
-/** The maximum number of pages that one search reads before it pauses. */
+/** The maximum number of pages that a scan reads before it pauses. */
 const pagesAtOnceMax = 40;
 /**
- * A complete listing of at most this many pages is read again at every refresh. The limit is above 1 because a busy node returns fewer keys
- * per page.
+ * A complete listing of at most this many pages is reloaded on every refresh. It is more than 1 because a busy node may split even a small
+ * listing into several pages.
  */
 const shortPagesMax = 3;
 
@@ -36,20 +37,20 @@ class Listing {
   readonly query: string;
   readonly keys = new Set<string>();
   readonly seen = new Map<string, number>();
-  /** The key counts of the top-level branches, which the first page reports if more pages follow. */
+  /** Key counts per top-level branch. The node includes them in the first page of a multi-page listing. */
   readonly counted = new Map<string, number>();
   hasMoreBranches = false;
   share = 0;
   pages = 0;
-  /** Undefined before the first page, and null after the last. */
+  /** The scan cursor: undefined before the first page, and null after the last page. */
   cursor: string | null | undefined;
   problem = '';
   isReading = false;
-  /** A newer listing of the same keys is being read. */
+  /** Whether a replacement for this listing is being loaded. */
   #isRenewing = false;
   /** The number of refreshes since this listing was last read. */
   #age = 0;
-  /** A key that was opened, or its branch. It stays visible even if the pages read so far lack it. */
+  /** The key that the user opened, or the branch that contains it. It is shown even if the scan has not reached it yet. */
   revealed: { readonly name: string; readonly isBranch: boolean } | undefined;
   #reading = new AbortController();
 
@@ -83,7 +84,10 @@ class Listing {
     onPage();
   }
 
-  /** Reads a fresh listing that covers the same share of the keys; undefined if no refresh is due, or this listing has grown meanwhile. */
+  /**
+   * Loads a replacement listing that covers the same fraction of the keys. Returns undefined if no refresh is due, the load fails, or this
+   * listing has grown in the meantime.
+   */
   async renewedIfDue(): Promise<Listing | undefined> {
     const { pages, share, cursor } = this;
     const isShort = cursor === null && pages <= shortPagesMax;
@@ -91,7 +95,7 @@ class Listing {
     this.#isRenewing = true;
     this.#age = 0;
     const renewed = new Listing(this.query);
-    // The number of keys may have grown, and a busy node returns short pages.
+    // Allow more pages than last time: there may be more keys now, and a busy node returns fewer keys per page.
     const pagesMax = Math.max(shortPagesMax, 2 * pages);
     const isWanted = (): boolean => cursor === null || renewed.share < share;
     while (renewed.pages < pagesMax && renewed.cursor !== null && renewed.problem === '' && isWanted())
@@ -149,7 +153,7 @@ export class KeyTree {
     this.#onChange();
   }
 
-  /** Opens the branches down to a key that exists, and shows it there, even if no page has had it yet. */
+  /** Expands the branches that lead to an existing key, and shows the key even if the scan has not reached it yet. */
   reveal(name: string): void {
     if (name.startsWith('base64:')) return;
     let prefix = '';
@@ -163,7 +167,7 @@ export class KeyTree {
     this.#onChange();
   }
 
-  /** Removes a deleted key at once, since long listings are refreshed only slowly. */
+  /** Removes a deleted key from the tree immediately, since long listings are refreshed infrequently. */
   forget(name: string): void {
     for (const listing of [this.#found, ...this.#open.values()]) {
       listing?.keys.delete(name);
@@ -172,12 +176,15 @@ export class KeyTree {
     this.#onChange();
   }
 
-  /** Searches by a pattern such as `*cart*` or by prefix, and by type. Clears the search if both arguments are empty. */
+  /**
+   * Starts a search. `text` is a prefix or a pattern such as `*cart*`, and `type` filters by value type. Clears the search if both are
+   * empty.
+   */
   search(text: string, type: string): void {
     this.#found?.end();
     this.#found = undefined;
     if (text !== '' || type !== '') {
-      // A name without a star stands for all keys that begin with it.
+      // Text without wildcards is treated as a prefix.
       const pattern = /[*?[]/.test(text) ? text : `${text.replaceAll('\\', '\\\\')}*`;
       const isExact = text.startsWith('base64:');
       const wanted = isExact ? `prefix=${escaped(text)}` : `match=${escaped(pattern)}`;
@@ -191,7 +198,7 @@ export class KeyTree {
     void (this.#found ?? this.#open.get(name))?.read(this.#onChange);
   }
 
-  /** Reloads the visible listings. A short listing is read at each call, and a listing of n pages at every nth call. */
+  /** Reloads the visible listings. A short listing is reloaded on every call, and a longer listing of n pages on every nth call. */
   refresh(): void {
     const renew = (listing: Listing, put: (renewed: Listing) => void): void => {
       if (listing.problem !== '') return void listing.read(this.#onChange);
@@ -216,7 +223,7 @@ export class KeyTree {
     ];
   }
 
-  /** The number of keys as far as it is known, or the progress of a search. */
+  /** The status line: the exact or estimated number of keys, the progress of a search, or an error. */
   get status(): string {
     const listing = this.#found ?? this.#open.get('');
     if (listing === undefined) return '';
@@ -228,7 +235,7 @@ export class KeyTree {
       return isWhole ? found : `${found} so far, ${Math.floor(100 * share)} % scanned`;
     }
     const count = keys.size + [...seen.values()].reduce((sum, each) => sum + each, 0);
-    if (cursor === undefined) return 'Looking…';
+    if (cursor === undefined) return 'Scanning…';
     if (isWhole) return count === 1 ? '1 key' : `${count.toLocaleString('en')} keys`;
     const about = (count / share).toLocaleString('en', {
       notation: 'compact',
@@ -258,7 +265,7 @@ export class KeyTree {
   }
 }
 
-/** The branches of a key: `cart/` and `cart/old/` for `cart/old/1`. */
+/** Returns the branches that contain a key. For `cart/old/1`, these are `cart/` and `cart/old/`. */
 function branchesOf(name: string): readonly string[] {
   return Array.from(name.matchAll(/[/:](?=.)/gs), ({ index }) => name.slice(0, index + 1));
 }
@@ -266,8 +273,8 @@ function branchesOf(name: string): readonly string[] {
 function moreOf(name: string, level: number, listing: Listing): readonly Row[] {
   const { cursor, isReading, share, problem, hasMoreBranches } = listing;
   if (cursor === null) return [];
-  if (problem !== '') return [{ kind: 'more', name, level, label: 'can’t be read now' }];
-  const further = `${hasMoreBranches ? 'there may be more branches: ' : ''}look further, ${Math.floor(100 * share)} % scanned`;
-  const label = isReading || cursor === undefined ? 'looking…' : further;
+  if (problem !== '') return [{ kind: 'more', name, level, label: 'failed to load; click to retry' }];
+  const further = `${hasMoreBranches ? 'more branches may exist: ' : ''}scan more (${Math.floor(100 * share)} % scanned)`;
+  const label = isReading || cursor === undefined ? 'scanning…' : further;
   return [{ kind: 'more', name, level, label }];
 }

@@ -22,7 +22,7 @@ const refreshMs = 2_000;
 interface KeyViewProps {
   readonly name: string;
   readonly mayWrite: boolean;
-  /** Called once the key is known to have a value. */
+  /** Called once the key is known to exist. */
   readonly onFound: () => void;
   readonly onUnsaved: (isChanged: boolean) => void;
   readonly onDeleted: () => void;
@@ -55,7 +55,7 @@ export function KeyView({ name, mayWrite, onFound, onUnsaved, onDeleted }: KeyVi
         )}
         {about?.type === null && !isQueue && mayWrite && (
           <label>
-            New key, as
+            New key type
             <select
               class="field"
               value={newType}
@@ -112,7 +112,7 @@ function Value({
   return <TableValue key={type} {...props} about={about} type={type} />;
 }
 
-/** The time until the key expires, in words: `in 4 d 9 h`, or `never`. */
+/** An editable field that shows when the key expires, such as `in 4 d 9 h` or `never`. */
 function Expiry({
   name,
   expiresAt,
@@ -130,7 +130,7 @@ function Expiry({
   const ms = draft === undefined ? undefined : msOfDuration(draft);
   const save = (event: Event): void => {
     event.preventDefault();
-    // The time that is shown is rounded.
+    // The displayed duration is rounded, so saving it unedited would shift the expiry.
     if (draft === undefined || draft === shown) return;
     if (ms === undefined)
       return setProblem('Enter a duration such as “10 min”, “4 d 9 h”, “1 month” or “never”.');

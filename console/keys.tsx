@@ -38,7 +38,7 @@ interface KeysProps {
   readonly onChoose: (name: string) => void;
 }
 
-/** The key tree. The calling component is rendered again whenever the tree changes. */
+/** Creates the key tree, and re-renders the calling component whenever the tree changes. */
 export function useKeyTree(): KeyTree {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   const tree = useMemo(() => new KeyTree(() => redraw(undefined)), []);
@@ -68,7 +68,7 @@ export function Keys(props: KeysProps): JSX.Element {
           id="key"
           class="field"
           type="search"
-          aria-label="Find keys; * stands for anything"
+          aria-label="Find keys; use * as a wildcard"
           placeholder="*cart*"
           autocomplete="off"
           autocapitalize="off"
@@ -96,13 +96,15 @@ export function Keys(props: KeysProps): JSX.Element {
       <Tree {...props} rows={tree.rows.map((row) => queueRowOf(row, queues) ?? row)} />
       <p class="small faint">
         <span role="status">{tree.status}</span>
-        <kbd>Ctrl K finds</kbd>
+        <kbd>Ctrl K to find</kbd>
       </p>
     </section>
   );
 }
 
-/** The keys of a queue collapse into one row, which opens its jobs. A search still finds the individual keys. */
+/**
+ * Replaces the branch of a BullMQ queue with a single row that opens the queue's jobs. A search still finds the queue's individual keys.
+ */
 function queueRowOf(row: Row, queues: readonly QueueCounts[]): Row | undefined {
   const queue = row.kind === 'branch' && !row.isOpen && queues.find(({ name }) => `${name}:` === row.name);
   if (!queue) return undefined;
@@ -113,7 +115,10 @@ interface TreeProps extends KeysProps {
   readonly rows: readonly Row[];
 }
 
-/** Only visible rows are rendered. The focus stays on the tree, and `aria-activedescendant` names the current row. */
+/**
+ * The tree view. It renders only the visible rows, so the focus stays on the tree element and `aria-activedescendant` identifies the
+ * current row.
+ */
 function Tree({ rows, queues, chosen, onChoose, tree }: TreeProps): JSX.Element {
   const list = useRef<HTMLDivElement>(null);
   const [top, setTop] = useState(0);
@@ -213,7 +218,7 @@ function TreeRow({
 }): JSX.Element {
   const label = row.kind === 'branch' ? lastPartOf(row.name) : row.label;
   return (
-    // The tree handles the keyboard events.
+    // Keyboard events are handled by the parent `Tree`.
     <div
       id={id}
       role="treeitem"
@@ -250,12 +255,12 @@ function Left({
   return <span class="left">{durationOf(expiresAt - Date.now()).replace(/ \d+ \w+$/, '')} left</span>;
 }
 
-/** `1/` of `cart/1/`. */
+/** Returns the last segment of a branch name, such as `1/` for `cart/1/`. */
 function lastPartOf(name: string): string {
   return /[^/:]*[/:]$/.exec(name)?.[0] ?? name;
 }
 
-/** The data for the badges. One request covers all keys that have become visible, and it is repeated periodically. */
+/** Fetches the type, TTL and sibling count of the visible keys in one batched request. Stale entries are fetched again. */
 function useAbout(names: readonly string[]): ReadonlyMap<string, AboutKey> {
   const [about, setAbout] = useState<ReadonlyMap<string, AboutKey & { readonly atMs: number }>>(new Map());
   const wanted = names
@@ -274,7 +279,7 @@ function useAbout(names: readonly string[]): ReadonlyMap<string, AboutKey> {
               ...entries,
             ]);
           }),
-        // The next render of the tree retries.
+        // Ignore the error. The request is repeated when the set of wanted keys changes.
         () => undefined,
       );
     }, 50);

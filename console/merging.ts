@@ -2,13 +2,13 @@
 
 import { isFields, normalString, prettyJson, textOfTree, treeOf, type JsonTree } from './json-text.ts';
 
-/** A row of the diff: a line from both values, or from only one. */
+/** A row of a side-by-side diff. A side is undefined if the line occurs only in the other value. */
 export interface Pair {
   readonly left: string | undefined;
   readonly right: string | undefined;
 }
 
-/** Longer texts are not diffed: the cost is the product of their line counts. */
+/** The maximum number of lines to diff, since the cost is the product of the two line counts. Longer texts are paired by line number. */
 const linesMax = 1_500;
 
 /** Aligns the lines of two texts by their longest common subsequence. */
@@ -21,7 +21,7 @@ export function aligned(left: string, right: string): readonly Pair[] {
     }));
   }
   const width = other.length + 1;
-  /** The length of the longest common subsequence from each pair of positions on. */
+  /** For each pair of line positions, the length of the longest common subsequence of the remaining lines. */
   const common = new Uint16Array((one.length + 1) * width);
   const at = (row: number, column: number): number => common[row * width + column] ?? 0;
   for (let row = one.length - 1; row >= 0; row--) {
@@ -43,7 +43,7 @@ export function aligned(left: string, right: string): readonly Pair[] {
   return withChangedLines(pairs);
 }
 
-/** Pairs changed lines: a run of differing lines is paired if both values have the same number of lines in it. */
+/** Puts changed lines side by side. A run of differing lines is paired up only if it has the same length on both sides. */
 function withChangedLines(pairs: readonly Pair[]): readonly Pair[] {
   const joined: Pair[] = [];
   for (let at = 0; at < pairs.length;) {
@@ -61,7 +61,7 @@ function withChangedLines(pairs: readonly Pair[]): readonly Pair[] {
   return joined;
 }
 
-/** Merges values, given oldest first: arrays are combined, and for scalars the latest wins. */
+/** Merges values, which must be ordered oldest first. JSON objects are merged by field, arrays are combined, and the newest scalar wins. */
 export function mergedText(texts: readonly string[]): string {
   const trees = texts.map(treeOf).filter((tree) => tree !== undefined);
   if (trees.length === texts.length) return prettyJson(textOfTree(trees.reduce(mergedTree))) ?? '';

@@ -2,7 +2,7 @@
 
 import { bytesOf, nameOf } from './key-names.ts';
 
-/** A busy node may be slow. The console's alarm (trouble.ts) reports an unreachable node much sooner than this timeout. */
+/** The request timeout, which is long enough for a busy node. The alarm (trouble.ts) reports an unreachable node much sooner. */
 const timeoutMs = 30_000;
 /** The maximum number of commands in one request. */
 const commandsMax = 1_000;
@@ -40,7 +40,7 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
     reply = await fetch(path, { cache: 'no-store', ...init, signal });
   } catch (error) {
     if (error instanceof DOMException && error.name === 'AbortError') throw error;
-    throw new Absence('The node does not answer.');
+    throw new Absence('The node is not responding.');
   }
   if (reply.ok || reply.status === 300) return reply;
   throw await refusalOf(reply);
@@ -68,7 +68,7 @@ export async function post<Page>(path: string, body: object, signal?: AbortSigna
   });
 }
 
-/** Runs Redis commands in order. Errors are returned as replies. */
+/** Runs Redis commands in order. Error replies are returned, not thrown. */
 export async function runAll(
   commands: readonly (readonly Word[])[],
   signal?: AbortSignal,
@@ -102,10 +102,10 @@ export function listOf(reply: Reply | undefined): readonly Reply[] {
   return Array.isArray(reply) ? (reply as readonly Reply[]) : [];
 }
 
-/** A value as people see and type it. */
+/** Converts a reply to the text that the user sees and edits. */
 export function textOf(reply: Reply | undefined): string {
   if (reply === null || reply === undefined) return '';
-  // Text that starts with `base64:` is encoded, or saving it would decode it to other bytes.
+  // Encode text that itself starts with `base64:`. Otherwise, saving it would decode it and store different bytes.
   if (typeof reply !== 'object')
     return String(reply).startsWith('base64:') ? nameOf({ key: String(reply) }) : String(reply);
   return 'base64' in reply ? `base64:${reply.base64}` : JSON.stringify(reply);

@@ -1,23 +1,23 @@
 /**
- * Retries jobs and pauses queues, with the effects of `job.retry()`, `queue.pause()` and `queue.resume()`.
+ * Retries jobs, and pauses and resumes queues, by reimplementing BullMQ's `job.retry()`, `queue.pause()` and `queue.resume()`.
  *
- * These effects depend on the version of BullMQ, which writes it to the queue's `meta` hash. For a version whose effects are
- * not known here, no action is offered.
+ * Their behaviour depends on the BullMQ version, which is stored in the queue's `meta` hash. The console offers no actions for unsupported
+ * versions.
  */
 
 import { checked, run, runAll, textOf, wordOf } from './node.ts';
 
 /** The differences between versions of BullMQ. */
 export interface QueueRules {
-  /** Version 5 moves the waiting jobs of a paused queue to the list `paused`. */
+  /** Whether pausing a queue moves its waiting jobs to the `paused` list, as in BullMQ 5. */
   readonly hasPausedList: boolean;
-  /** From 6.3.15 on a job with a priority keeps it when it is retried. */
+  /** Whether a retried job keeps its priority, as in BullMQ 6.3.15 and later. */
   readonly retriesByPriority: boolean;
-  /** Before 5.79.2 a retry can leave a stale failure on the job's parent, so the console offers no retry in flows. */
+  /** Whether child jobs in a BullMQ flow can be retried. Before 5.79.2, a retry can leave a stale failure on the parent job. */
   readonly retriesInFlows: boolean;
 }
 
-/** The rules for a `version` such as `bullmq:5.81.6`; undefined for any other library, and for versions other than 5 and 6. */
+/** Returns the rules for a version string such as `bullmq:5.81.6`, or undefined unless it is BullMQ 5 or 6. */
 export function rulesOf(version: string): QueueRules | undefined {
   const [, ...numbers] = /^bullmq:([56])\.(\d+)\.(\d+)$/.exec(version) ?? [];
   if (numbers.length === 0) return undefined;
@@ -31,16 +31,19 @@ export function rulesOf(version: string): QueueRules | undefined {
   };
 }
 
-/** The common start of both scripts. Its arguments are the queue's name, the expected BullMQ version, and that version's rules. */
+/**
+ * Lua code shared by the retry and pause scripts. Its arguments are the queue name, the expected BullMQ version, and the `QueueRules` as
+ * JSON.
+ */
 const prelude = `
 local call, queue, rules = redis.call, ARGV[1] .. ':', cjson.decode(ARGV[3])
 local meta, marker, events = queue .. 'meta', queue .. 'marker', queue .. 'events'
 local wait, paused, prioritized = queue .. 'wait', queue .. 'paused', queue .. 'prioritized'
 if call('HGET', meta, 'version') ~= ARGV[2] then
-  return redis.error_reply('ERR The version of BullMQ has just changed. Try again.')
+  return redis.error_reply('ERR The BullMQ version of this queue has changed. Try again.')
 end`;
 
-/** Returns 0 for a job that is not failed any more, or that the rules exclude. */
+/** Retries one job. Returns 0 if the job is no longer in the failed state, or if `retriesInFlows` forbids the retry. */
 const retryScript = `${prelude}
 local id = ARGV[4]
 local job = queue .. id
@@ -94,17 +97,17 @@ else
 end
 call('XADD', events, '*', 'event', ARGV[4])`;
 
-/** Moves failed jobs back to waiting, in the given order and each atomically. Returns how many were moved. */
+/** Moves failed jobs back to the waiting state, in the given order. Each move is atomic. Returns the number of jobs moved. */
 export async function retryJobs(queue: string, ids: readonly string[]): Promise<number> {
   return (await runScript(retryScript, queue, ids)).filter((reply) => reply === 1).length;
 }
 
-/** Workers of a paused queue finish their active jobs, and start no new jobs. */
+/** Pauses or resumes a queue. While it is paused, workers finish their active jobs but start no new jobs. */
 export async function pauseQueue(queue: string, state: 'paused' | 'resumed'): Promise<void> {
   await runScript(pauseScript, queue, [state]);
 }
 
-/** Runs a script once for each argument. Throws for a queue without rules. */
+/** Runs a script once for each element of `each`. Throws if the queue's library or version is unsupported. */
 async function runScript(
   script: string,
   queue: string,
@@ -120,6 +123,6 @@ async function runScript(
 
 /** Explains why the console offers no actions for a queue of an unsupported library or version. */
 export function withoutActions(version: string): string {
-  const what = version === '' ? 'This queue does not name its library' : `This is a queue of ${version}`;
-  return `${what}. The console retries and pauses only queues of BullMQ 5 and 6.`;
+  const what = version === '' ? 'This queue does not record a library version' : `This queue uses ${version}`;
+  return `${what}. Retry and Pause are available only for BullMQ 5 and 6.`;
 }

@@ -16,7 +16,7 @@ interface Queue {
   readonly counts: QueueCounts | undefined;
   readonly jobs: Jobs;
   readonly outcome: string;
-  /** Moves failed jobs back to waiting. */
+  /** Moves failed jobs back to the waiting state. */
   readonly retry: (ids: readonly string[]) => void;
   readonly pause: (state: 'paused' | 'resumed') => void;
 }
@@ -72,11 +72,11 @@ export function QueueValue({
           {isPaused && <strong>Paused. </strong>}
           {counts?.oldestMs !== undefined &&
             `The oldest job has waited for ${durationOf(nowMs - counts.oldestMs)}.`}{' '}
-          {!mayWrite && 'You may read this queue, not change it.'}
+          {!mayWrite && 'You have read-only access to this queue.'}
           {mayWrite && counts !== undefined && rules === undefined && withoutActions(counts.version)}
           {rules !== undefined &&
             retryable.length < failed.length &&
-            'Jobs of flows can be retried here from BullMQ 5.79.2 on.'}
+            'Retrying child jobs in a flow requires BullMQ 5.79.2 or later.'}
         </p>
         {retryable.length > 1 && (
           <button type="button" onClick={() => retry(retryable.map(({ id }) => id).reverse())}>
@@ -102,7 +102,7 @@ export function QueueValue({
               />
             ))}
           </Group>
-          <Group title="Active" count={counts?.active} columns={['for', 'attempt', 'worker']}>
+          <Group title="Active" count={counts?.active} columns={['running for', 'attempt', 'worker']}>
             {active.map((job) => (
               <JobRow
                 key={job.id}
@@ -116,7 +116,7 @@ export function QueueValue({
               />
             ))}
           </Group>
-          <Group title="Waiting" count={counts?.waiting} columns={['for', '', 'data']}>
+          <Group title="Waiting" count={counts?.waiting} columns={['waiting for', '', 'data']}>
             {waiting.map((job) => (
               <JobRow
                 key={job.id}
@@ -127,7 +127,7 @@ export function QueueValue({
             ))}
           </Group>
           <Group title="Delayed" count={counts?.delayed} columns={['', '', '']} />
-          <Group title="Done" count={counts?.done} columns={['', '', 'counts only retained jobs']} />
+          <Group title="Done" count={counts?.done} columns={['', '', 'removed jobs are not counted']} />
         </table>
       </div>
       <Outcome text={outcome} />
@@ -135,7 +135,7 @@ export function QueueValue({
   );
 }
 
-/** A group of jobs. Its first row is also the header of its columns. */
+/** The jobs in one state. The group's title row also holds the column headers. */
 function Group({
   title,
   count,

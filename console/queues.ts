@@ -9,7 +9,7 @@ export { pauseQueue, retryJobs } from './queue-actions.ts';
 /** The default prefix of BullMQ's queues. */
 const queuePrefix = 'bull:';
 
-/** Whether a name has the form of a queue's, such as `bull:mails`. */
+/** Whether `name` looks like a queue name, such as `bull:mails`. */
 export function isQueueName(name: string): boolean {
   return name.startsWith(queuePrefix) && /^[^:]+$/.test(name.slice(queuePrefix.length));
 }
@@ -23,9 +23,9 @@ export interface QueueCounts {
   readonly delayed: number;
   readonly done: number;
   readonly isPaused: boolean;
-  /** Its library, such as `bullmq:5.81.6`; empty if it names none. */
+  /** The queue's library and version, such as `bullmq:5.81.6`; empty if the queue does not record them. */
   readonly version: string;
-  /** The time at which the longest waiting job was added; undefined if none waits. */
+  /** When the oldest waiting job was added; undefined if no job is waiting. */
   readonly oldestMs: number | undefined;
 }
 
@@ -39,10 +39,10 @@ export interface Job {
   readonly attempts: number;
   readonly attemptsMax: number;
   readonly failure: string;
-  /** The latest attempt first. */
+  /** The stack traces of failed attempts, newest first. */
   readonly traces: readonly string[];
   readonly worker: string;
-  /** Whether it is a child in a flow. */
+  /** Whether this is a child job in a BullMQ flow. */
   readonly hasParent: boolean;
 }
 
@@ -60,7 +60,7 @@ const jobFields = [
 
 /** Scans for queues a few thousand keys at a time, since the node has no list of queues. */
 export class QueueSearch {
-  /** The fraction of all keys scanned; it stays 1 after the first full scan. */
+  /** The fraction of all keys scanned so far. It stays at 1 after the first full scan. */
   share = 0;
   #cursor = '';
   #known: ReadonlySet<string> = new Set();
@@ -75,7 +75,7 @@ export class QueueSearch {
     this.#cursor = cursor === null ? '' : `&cursor=${cursor}`;
     this.share = cursor === null ? 1 : Math.min(1, this.share + share);
     if (cursor === null) {
-      // The scan is complete, so queues that it did not find no longer exist.
+      // The scan is complete. Forget any queue that it did not find.
       this.#known = this.#seen;
       this.#seen = new Set();
     }
@@ -155,7 +155,7 @@ function jobOf(id: string, values: readonly string[]): Job {
     endedMs: Number(field('finishedOn')),
     // BullMQ before version 5 calls this field `attemptsMade`.
     attempts: Number(field('atm') || field('attemptsMade') || 0),
-    // BullMQ stores 0 for a job that is tried once.
+    // BullMQ stores `attempts: 0` for a job without retries.
     attemptsMax: (parsed(field('opts')) as { attempts?: number } | undefined)?.attempts || 1,
     failure: field('failedReason'),
     traces: ((parsed(field('stacktrace')) as readonly string[] | undefined) ?? []).toReversed(),

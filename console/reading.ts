@@ -1,6 +1,6 @@
 /**
- * Polls the node for a view. Only one request is in flight at a time, so requests do not pile up on a slow node, and its late
- * replies are still shown. A failed read is retried, and a hidden page sends no requests.
+ * Polls the node on behalf of a view. Only one request is in flight at a time, so requests do not pile up on a slow node, and late replies
+ * are not discarded. Failed reads are retried. Polling pauses while the page is hidden.
  */
 
 import { useEffect, useState } from 'preact/hooks';
@@ -9,15 +9,15 @@ import { messageOf, Refusal } from './node.ts';
 const retryMs = 2_000;
 
 export interface Reading<Value> {
-  /** The latest result; undefined before the first. It is kept while reads fail. */
+  /** The last successful result; undefined until a read succeeds. A failed read leaves it unchanged. */
   readonly value: Value | undefined;
   /** Why the latest read failed; empty if it succeeded. */
   readonly problem: string;
-  /** Shows a value that the view has fetched on its own. */
+  /** Replaces `value` with a value that the view fetched itself. */
   readonly show: (value: Value) => void;
 }
 
-/** Reads at once, whenever one of `inputs` changes, and `everyMs` after each reply if that is given. */
+/** Calls `read` on mount and whenever one of `inputs` changes. If `everyMs` is given, repeats the read that long after each reply. */
 export function useReading<Value>(
   read: () => Promise<Value>,
   inputs: readonly unknown[],
@@ -27,7 +27,7 @@ export function useReading<Value>(
   const [problem, setProblem] = useState('');
   useEffect(() => {
     let isOver = false;
-    /** Resolves to the time until the next read; undefined for none. */
+    /** Reads once. Resolves to the delay before the next read, or to undefined to stop polling. */
     const readOnce = async (): Promise<number | undefined> => {
       try {
         const found = await read();
@@ -38,7 +38,7 @@ export function useReading<Value>(
       } catch (error) {
         if (isOver) return undefined;
         setProblem(messageOf(error));
-        // A user without the permission would be refused on every retry.
+        // Stop polling after a permission error, since every retry would fail too.
         return error instanceof Refusal && error.status === 403 ? undefined : (everyMs ?? retryMs);
       }
     };
@@ -55,7 +55,7 @@ export function useReading<Value>(
   return { value, problem, show };
 }
 
-/** Resolves after the delay, and once the page is visible. */
+/** Waits for the given duration and then, if the page is hidden, until it becomes visible. */
 export async function rest(durationMs: number): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, durationMs));
   if (document.hidden)

@@ -12,7 +12,7 @@ export interface Change {
   readonly command: string;
 }
 
-/** Notified whether there are unsaved changes. */
+/** A callback through which the save bar reports whether there are unsaved changes. */
 export const Unsaved = createContext<(isChanged: boolean) => void>(() => undefined);
 
 const shownMax = 2;
@@ -30,9 +30,9 @@ export function SaveBar({
   children,
 }: {
   readonly changes: readonly Change[];
-  /** False until the value to be replaced has been read. */
+  /** Whether the current value has been loaded. Saving is disabled until then. */
   readonly isReady: boolean;
-  /** False for changes that the console only proposes: leaving the key loses nothing. */
+  /** Whether the user typed the changes. False if the console proposed them, in which case leaving the key needs no warning. */
   readonly isTyped?: boolean;
   /** Why the changes cannot be saved yet. */
   readonly problem?: string;
@@ -81,7 +81,7 @@ export function SaveBar({
         {changes.length > shownMax && <p class="faint">and {changes.length - shownMax} more</p>}
         {problem !== '' && <p class="trouble">{problem}</p>}
         <p id="outcome" role="status" class={failure === '' ? 'faint' : 'trouble'}>
-          {failure || outcome || (isChanged || children ? '' : 'Nothing changed.')}
+          {failure || outcome || (isChanged || children ? '' : 'No unsaved changes.')}
         </p>
       </div>
       {isTyped && (

@@ -22,7 +22,7 @@ interface Sibling {
   readonly value?: string;
   readonly value_base64?: string;
   readonly content_type: string;
-  /** `none` if its writer gave no type. */
+  /** The stored content type; `none` if the writer did not specify a type. */
   readonly stored_type?: string;
   readonly written_at: number;
   readonly expires_at?: number | undefined;
@@ -69,12 +69,12 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
           {about.values} values.
         </strong>{' '}
         Clients wrote these siblings concurrently. Highlighted lines differ between them.
-        {!mayWrite && <strong>You may read this key, not change it.</strong>}
+        {!mayWrite && <strong>You have read-only access to this key.</strong>}
       </p>
       <div class="body">
         <Sides
           sides={(found?.siblings ?? []).map((sibling, at) => ({
-            title: `Through ${nodeOf(sibling.etag)}`,
+            title: `Written via ${nodeOf(sibling.etag)}`,
             about: timeOf(sibling.written_at),
             text: texts[at] ?? 'Binary data.',
             ...(mayWrite && { onKeep: keepOnly(sibling) }),
@@ -98,7 +98,9 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
       </div>
       {mayWrite && latest !== undefined && (
         <SaveBar
-          changes={areTexts ? [{ what: name, from: `${texts.length} values`, to: 'one', command: '' }] : []}
+          changes={
+            areTexts ? [{ what: name, from: `${texts.length} values`, to: '1 value', command: '' }] : []
+          }
           isReady
           isTyped={draft !== undefined}
           problem={draft !== undefined && isJson(proposed) && !isJson(draft) ? 'This is not valid JSON.' : ''}
@@ -108,14 +110,14 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
           onSave={() => keep(...joinedSibling(draft ?? proposed, latest, found?.siblings ?? []))}
           onDiscard={() => setEdited(undefined)}
         >
-          <p class="faint">A value written in the meantime is kept as a sibling.</p>
+          <p class="faint">If another client writes before you save, its value is kept as a sibling.</p>
         </SaveBar>
       )}
     </>
   );
 }
 
-/** Undefined if the key no longer has several siblings. */
+/** Fetches the key's siblings and causal context. Returns undefined if the key no longer has multiple siblings. */
 async function read(name: string): Promise<Found | undefined> {
   const reply = await send(pathOf(name), { headers: { Accept: 'application/json' } });
   if (reply.status !== 300) return undefined;
@@ -123,7 +125,10 @@ async function read(name: string): Promise<Found | undefined> {
   return { siblings, context: reply.headers.get('x-causal-context') ?? '' };
 }
 
-/** The merged text, with the layout and type of the latest sibling and the latest expiry of all siblings. */
+/**
+ * Builds the merged value to save. It takes its JSON style and content type from the newest sibling, and expires when the longest-lived
+ * sibling would.
+ */
 function joinedSibling(
   text: string,
   latest: Sibling,
@@ -148,7 +153,7 @@ function nodeOf(tag: string): string {
   return /^"?\d+-\d+-(.+)\.[^.]+$/.exec(tag)?.[1] ?? 'a node';
 }
 
-/** Shows values side by side. Exactly two values are diffed line by line. */
+/** Shows values side by side. If there are exactly two, their lines are aligned as in a diff. */
 export function Sides({ sides }: { readonly sides: readonly Side[] }): JSX.Element {
   const [left, right] = sides;
   const pairs = sides.length === 2 && left && right ? aligned(left.text, right.text) : undefined;

@@ -1,4 +1,4 @@
-/** Shows a stream: first its consumer groups and their pending entries, which may be stuck, then its latest entries. */
+/** Shows a stream. Consumer groups and their pending entries come first, so that stuck consumers stand out. The latest entries follow. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -52,7 +52,7 @@ export function StreamValue(props: EditorProps): JSX.Element {
         {group !== undefined && held.length > 0 && (
           <HeldEntries name={name} group={group} held={held} change={mayWrite ? change : undefined} />
         )}
-        <h3>{from === '+' ? 'Entries, newest first' : 'Earlier entries'}</h3>
+        <h3>{from === '+' ? 'Entries, newest first' : 'Older entries'}</h3>
         <Entries entries={entries} />
         <p class="pages">
           {from !== '+' && (
@@ -62,7 +62,7 @@ export function StreamValue(props: EditorProps): JSX.Element {
           )}
           {entries.length === entriesAtOnce && (
             <button type="button" onClick={() => setFrom(`(${entries.at(-1)?.id}`)}>
-              Earlier ones
+              Older entries
             </button>
           )}
         </p>
@@ -87,14 +87,14 @@ function Facts({
         {worst !== undefined && (
           <strong class="trouble">
             <i class="mark down" />
-            {worst.name} has been idle for {durationOf(worst.idleMs)} and holds{' '}
-            {several(worst.pending, 'entry', 'entries')} of {worst.group}.{' '}
+            {worst.name} has been idle for {durationOf(worst.idleMs)} and has{' '}
+            {several(worst.pending, 'entry', 'entries')} pending in the group {worst.group}.{' '}
           </strong>
         )}
         {elements === null
           ? 'A new stream.'
           : `Stream of ${several(elements, 'entry', 'entries')}, ${sizeOf(bytes)}.`}
-        {!mayWrite && <strong> You may read this key, not change it.</strong>}
+        {!mayWrite && <strong> You have read-only access to this key.</strong>}
       </p>
       {mayWrite && (
         <button type="button" onClick={onAdd}>
@@ -133,8 +133,8 @@ function Groups({
             </button>
           ),
         },
-        { title: 'Not read yet', kind: 'n', cell: ({ lag }) => (lag === null ? '–' : countOf(lag)) },
-        { title: 'Not acknowledged', kind: 'n', cell: ({ pending }) => countOf(pending) },
+        { title: 'Undelivered', kind: 'n', cell: ({ lag }) => (lag === null ? '–' : countOf(lag)) },
+        { title: 'Unacknowledged', kind: 'n', cell: ({ pending }) => countOf(pending) },
         {
           title: 'Consumers',
           kind: 'grow',
@@ -163,12 +163,12 @@ function HeldEntries({
   readonly held: readonly Held[];
   readonly change: Change | undefined;
 }): JSX.Element {
-  /** Entries are claimed for the most recently active consumer. */
+  /** The most recently active consumer. The console offers to reassign pending entries to it. */
   const awake = group.consumers.toSorted((left, right) => left.idleMs - right.idleMs)[0]?.name ?? '';
   const [key, groupName] = [wordOf(name), wordOf(group.name)];
   return (
     <>
-      <h3>Not acknowledged in {group.name}</h3>
+      <h3>Unacknowledged entries in {group.name}</h3>
       <Table
         rows={held}
         keyOf={({ id }) => id}
@@ -180,14 +180,14 @@ function HeldEntries({
               <span class={idleMs > silentMs ? 'trouble' : ''}>{consumer}</span>
             ),
           },
-          { title: 'Held for', kind: 'n', cell: ({ idleMs }) => durationOf(idleMs) },
+          { title: 'Idle time', kind: 'n', cell: ({ idleMs }) => durationOf(idleMs) },
           {
             title: 'Delivered',
             kind: 'n wide',
             cell: ({ deliveries }) => (deliveries === 1 ? 'once' : `${deliveries} times`),
           },
           {
-            title: <span class="unseen">What to do</span>,
+            title: <span class="unseen">Actions</span>,
             kind: 'text',
             cell: ({ id, consumer }) =>
               change !== undefined && (
@@ -198,7 +198,7 @@ function HeldEntries({
                       class="plain"
                       onClick={() => change('XCLAIM', key, groupName, wordOf(awake), 0, id)}
                     >
-                      Hand over to {awake}
+                      Reassign to {awake}
                     </button>
                   )}
                   <button type="button" class="plain" onClick={() => change('XACK', key, groupName, id)}>
@@ -213,13 +213,13 @@ function HeldEntries({
   );
 }
 
-/** Shows an id as a time if it was generated from the clock. */
+/** Formats an entry id as a time of day if the id is based on a timestamp. */
 function shownId(id: string): string {
   const [ms = '', number = '0'] = id.split('-');
   return Number(ms) > 1e12 ? `${timeOf(Number(ms))}.${ms.slice(-3)}-${number}` : id;
 }
 
-/** One column per field, since most entries of a stream have the same fields. */
+/** A table of stream entries. It has one column per field, since most entries in a stream have the same fields. */
 function Entries({ entries }: { readonly entries: readonly Entry[] }): JSX.Element {
   const names = [...new Set(entries.flatMap(({ fields }) => fields.map(([name]) => name)))].slice(0, 8);
   return (

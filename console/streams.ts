@@ -5,7 +5,7 @@ import { fieldsOf, isError, listOf, runAll, textOf, wordOf, type Reply, type Wor
 export interface Group {
   readonly name: string;
   readonly pending: number;
-  /** Null if the lag is unknown because entries were deleted. */
+  /** The number of entries not yet delivered to the group; null if deleted entries make it unknown. */
   readonly lag: number | null;
   readonly consumers: readonly { readonly name: string; readonly pending: number; readonly idleMs: number }[];
 }
@@ -33,7 +33,10 @@ export interface Stream {
 export const entriesAtOnce = 100;
 const heldMax = 50;
 
-/** `wanted` is the group whose pending entries are read. The default is the first group with pending entries. */
+/**
+ * Reads a page of entries backwards from the id `from`, and all consumer groups. Pending entries are read only for the group `wanted`,
+ * which defaults to the first group that has any.
+ */
 export async function readStream(name: string, from: string, wanted: string): Promise<Stream> {
   const key = wordOf(name);
   const [latest = null, groupList = null] = await runAll([

@@ -1,4 +1,4 @@
-/** A collection as a table, a page at a time. Only changed elements are sent. */
+/** Shows a collection as an editable, paginated table. Saving sends only the changed elements. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -20,7 +20,7 @@ import { msOfDuration, several, sizeOf } from './text.ts';
 const linesShownMax = 6;
 
 interface ShownPage extends Page {
-  /** The position of the first element; undefined for elements that a search has found. */
+  /** The position of the page's first element; undefined for search results. */
   readonly start?: number;
 }
 
@@ -40,7 +40,7 @@ interface TableProps extends EditorProps {
 
 function Table(props: TableProps): JSX.Element {
   const { name, mayWrite, kind } = props;
-  /** The cursors of the pages up to this one. */
+  /** The start cursors of all pages visited so far. The last cursor belongs to the current page. */
   const [places, setPlaces] = useState<readonly string[]>(['0']);
   const [sought, setSought] = useState('');
   const from = places.at(-1) ?? '0';
@@ -95,11 +95,14 @@ function Table(props: TableProps): JSX.Element {
           {conflict !== undefined && (
             <p class="trouble">
               <i class="mark down" />
-              {conflict.id} {conflict.found === undefined ? 'is gone' : `is ${conflict.found}`} now: another
-              client changed it while you were editing.{' '}
+              While you were editing, another client{' '}
+              {conflict.found === undefined
+                ? `removed ${conflict.id}`
+                : `changed ${conflict.id} to ${conflict.found}`}
+              .{' '}
               {conflict.found !== undefined && (
                 <button type="button" onClick={editing.accept}>
-                  Replace that
+                  Keep my edit
                 </button>
               )}
             </p>
@@ -132,12 +135,12 @@ interface Editing {
   readonly drop: (id: string) => void;
   readonly add: () => void;
   readonly save: () => Promise<void>;
-  /** Accepts the other client's value as the base for the next save. */
+  /** Resolves a conflict, so that the next save overwrites the other client's value. */
   readonly accept: () => void;
   readonly discard: () => void;
 }
 
-/** Edited elements that are not saved yet, by their ids. */
+/** Tracks unsaved edits by element id, and saves or discards them. */
 function useEdits({ name, kind, onSaved }: TableProps): Editing {
   const [edits, setEdits] = useState<ReadonlyMap<string, Edit>>(new Map());
   const [conflict, setConflict] = useState<Conflict>();
@@ -184,7 +187,7 @@ function Facts({
   onFind,
   onAdd,
 }: TableProps & {
-  /** Called with an empty text when the search is cleared. */
+  /** Called with the search text, or with an empty string when the search is cleared. */
   readonly onFind: (text: string) => void;
   readonly onAdd: () => void;
 }): JSX.Element {
@@ -199,7 +202,7 @@ function Facts({
         {elements === null
           ? `A new ${kind.title.toLowerCase()}.`
           : `${kind.title} of ${several(elements, kind.element)}, ${sizeOf(bytes)}.`}
-        {!mayWrite && <strong> You may read this key, not change it.</strong>}
+        {!mayWrite && <strong> You have read-only access to this key.</strong>}
       </p>
       <form role="search" aria-label="This key" onSubmit={find}>
         <input
@@ -235,7 +238,7 @@ function Heads({
       <tr>
         {kind.hasPlaces && (
           <th scope="col" class="place">
-            Place
+            #
           </th>
         )}
         {kind.columns.map((column) => (
@@ -253,7 +256,10 @@ function Heads({
   );
 }
 
-/** New elements first, then the page. `start` is the position of the page's first element; undefined for search results. */
+/**
+ * Renders newly added elements, then the current page. `start` is the position of the page's first element, or undefined for search
+ * results.
+ */
 function Rows({
   kind,
   elements,
@@ -302,7 +308,7 @@ function Rows({
   );
 }
 
-/** The cells of an element after another client has changed its value or score. */
+/** Returns an element's cells with the value or score replaced by `found`, which another client wrote. */
 function withFound(kind: CollectionKind, { cells }: Element, found: string): readonly string[] {
   return kind.columns[0] === 'Score' ? cells.with(0, found) : cells.with(1, found);
 }
@@ -319,7 +325,7 @@ function placeOf(kind: CollectionKind, { id }: Element, at: number | undefined):
 }
 
 function changeOf(name: string, kind: CollectionKind, { before, after }: Edit): Change {
-  // No single command removes the item at a position.
+  // Show no command for a removed list item, since Redis has no command that removes by index.
   const [call] =
     kind.title === 'List' && after === undefined ? [] : kind.planner.plan([{ before, after }]).calls;
   // Show only the changed cell, not the whole row.
@@ -350,7 +356,7 @@ function problemOf(kind: CollectionKind, edits: ReadonlyMap<string, Edit>): stri
   const isWrongExpiry = ({ before, after }: Edit): boolean =>
     after?.[2] !== undefined && after[2] !== before?.cells[2] && msOfDuration(after[2]) === undefined;
   if ([...edits.values()].some(isWrongExpiry))
-    return 'An expiry must be a duration such as 10 min or 4 d, or never.';
+    return 'An expiry must be a duration such as “10 min” or “4 d”, or “never”.';
   const duplicate = duplicateName(kind.planner, [...edits.values()]);
   return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” appears twice.`;
 }
@@ -381,7 +387,7 @@ function ElementRow({
       {cells.map((cell, at) => (
         <td key={at} class={classOf(kind.columns[at])}>
           <Cell
-            label={`${kind.columns[at]} of ${kind.hasPlaces ? `place ${place}` : (cells[0] ?? '')}`}
+            label={`${kind.columns[at]} ${kind.hasPlaces ? `at position ${place}` : `of ${cells[0] ?? ''}`}`}
             text={cell}
             placeholder={kind.columns[at] === 'Expires' ? 'never' : ''}
             onEdit={
@@ -418,9 +424,9 @@ function Cell({
   readonly placeholder: string;
   readonly onEdit: ((text: string) => void) | undefined;
 }): JSX.Element {
-  // A textarea stays a textarea when its last line break is deleted, so that it keeps the focus.
+  // Keep the textarea even after its last line break is deleted. Switching to an input would lose the focus.
   const [hadLines] = useState(text.includes('\n'));
-  // Inputs drop carriage returns, so such a text is read-only.
+  // Input fields strip carriage returns, so text that contains them is read-only.
   if (onEdit === undefined || text.includes('\r')) return <span class="cell">{text || placeholder}</span>;
   const field = {
     'aria-label': label,
@@ -434,7 +440,7 @@ function Cell({
   return <textarea {...field} rows={Math.min(text.split('\n').length, linesShownMax)} />;
 }
 
-/** The arrow keys move between rows, within the same column. */
+/** Handles the up and down arrow keys by moving the focus to the same column of the adjacent row. */
 function walkRows(event: KeyboardEvent): void {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   const { target } = event;

@@ -1,10 +1,10 @@
-/** A generic table. Each column renders its own cell of a row. */
+/** A generic table. Each column defines how to render its cell for a given row. */
 
 import type { ComponentChild, ComponentChildren, JSX } from 'preact';
 
 export interface Column<Row> {
   readonly title: ComponentChild;
-  /** `n` for numbers, `wide` for a column that narrow screens hide, `grow` for a column that takes the remaining width. */
+  /** CSS classes: `n` for numbers, `wide` to hide the column on narrow screens, `grow` to fill the remaining width. */
   readonly kind?: string;
   /** Whether the column's cells are row headers. */
   readonly isName?: boolean;

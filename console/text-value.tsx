@@ -12,27 +12,27 @@ import { Outcome, SaveBar, type Change } from './save-bar.tsx';
 import { Sides } from './siblings.tsx';
 import { sizeOf } from './text.ts';
 
-/** A larger value would slow the page down, so only its first bytes are shown. */
+/** The size limit for showing a whole value. Larger values would slow the page down, so only their first `beginningBytes` are shown. */
 const wholeBytesMax = 256 * 1024;
 const beginningBytes = 16 * 1024;
 
-/** The version that was read. A write replaces only this version, and keeps its type and expiry. */
+/** A version of the value as read from the node. Saving replaces only this version, and preserves its content type and expiry. */
 interface Stored {
   readonly shown: string;
   readonly etag: string;
-  /** Set for a key that keeps siblings. */
+  /** The causal context; null unless the key is configured to keep siblings. */
   readonly context: string | null;
-  /** Undefined if the writer sent no content type. */
+  /** The content type; undefined if the writer did not specify it. */
   readonly type: string | undefined;
   readonly expiresAt: string | null;
   readonly lineEnd: string;
-  /** Set for JSON that was stored on one line, and is shown on several. */
+  /** The original style of single-line JSON that is shown pretty-printed. Saving restores this style. */
   readonly lineStyle: LineStyle | undefined;
   readonly canEdit: boolean;
   readonly about: string;
 }
 
-/** The edited text, with the version that was shown when editing began. A save is conditional on that version. */
+/** The edited text, and the version that was shown when editing began. Saving is conditional on that version. */
 interface Draft {
   readonly text: string;
   readonly over: Stored | undefined;
@@ -61,7 +61,7 @@ export function TextValue({ name, about, version, mayWrite, onSaved }: EditorPro
     }
     const written = await read(name, 0);
     show(written);
-    // Text that was typed during the save stays.
+    // Keep any text that the user typed while the save was in flight.
     setDraft((now) => (now === undefined || now === draft ? undefined : { text: now.text, over: written }));
     setOther(undefined);
     setSaved(true);
@@ -79,7 +79,9 @@ export function TextValue({ name, about, version, mayWrite, onSaved }: EditorPro
   };
   const isOfJson = /json/.test(stored?.type ?? about.newType ?? '');
   const text = draft?.text ?? stored?.shown ?? '';
-  const missing = mayWrite ? 'There is no such key yet. Save creates it.' : 'There is no such key.';
+  const missing = mayWrite
+    ? 'This key does not exist yet. Saving will create it.'
+    : 'This key does not exist.';
   const unread = isNew ? missing : 'Reading…';
   const outcome = problem || (isSaved ? 'Saved.' : stored === undefined ? unread : '');
   const isReadOnly = !mayWrite || !(isNew || stored?.canEdit === true);
@@ -87,13 +89,13 @@ export function TextValue({ name, about, version, mayWrite, onSaved }: EditorPro
     <>
       <p class="facts">
         {stored?.about ?? (isNew && mayWrite ? 'A new key.' : '')}
-        {!mayWrite && <strong>You may read this key, not change it.</strong>}
+        {!mayWrite && <strong>You have read-only access to this key.</strong>}
       </p>
       <div class="body">
         {other !== undefined && (
           <Sides
             sides={[
-              { title: 'Saved meanwhile', text: other.shown },
+              { title: 'Saved by another client', text: other.shown },
               { title: 'Yours', text },
             ]}
           />
@@ -152,10 +154,10 @@ async function read(name: string, bytes: number): Promise<Stored> {
   const value = new Uint8Array(await reply.arrayBuffer());
   const type = headers.get('content-type') ?? '';
   const text = decoded(value);
-  // Redis clients store JSON without a content type.
+  // Also inspect the text itself, because Redis clients store JSON without a content type.
   const isOfJson = text !== undefined && (/json/.test(type) || (/^\s*[{[]/.test(text) && isJson(text)));
   const pretty = isOfJson ? prettyJson(text) : undefined;
-  // A textarea normalizes line endings, so a write must restore the original ones.
+  // A textarea normalises line endings, so remember the original line ending and restore it on save.
   const lineEnd = text?.includes('\r\n') === true ? '\r\n' : '\n';
   const canEdit = text !== undefined && !/[\r\n]/.test(text.replaceAll(lineEnd, ''));
   const hasType = headers.get('x-stored-type') !== 'none';
@@ -173,7 +175,7 @@ async function read(name: string, bytes: number): Promise<Stored> {
   };
 }
 
-/** The first bytes of a value as text, without a truncated last character. Binary data stays in base64. */
+/** Decodes a value's first bytes as text, dropping an incomplete last character. Binary data stays in base64. */
 function beginningOf(shown: string): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytesOf(shown), { stream: true });
@@ -216,14 +218,14 @@ async function write(
   try {
     await put(over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': over.etag });
   } catch (error) {
-    // Active-active keys and keys with siblings refuse conditions. The causal context still replaces only the version that was
-    // read.
+    // Active-active keys and keys with siblings reject conditional writes. Fall back to a causal context, which also replaces only the
+    // version that was read.
     if (!(error instanceof Refusal) || error.status !== 400) throw error;
     await put(over === undefined ? {} : { 'X-Causal-Context': over.etag });
   }
 }
 
-/** The lines that differ. */
+/** Summarises an edit for the save bar by its first removed line and first added line. */
 function changesOf(name: string, from: string, to: string): readonly Change[] {
   const pairs = aligned(from, to).filter(({ left, right }) => left !== right);
   const removed = pairs.flatMap(({ left }) => left ?? []);

@@ -1,4 +1,4 @@
-/** Formats and parses numbers, times and sizes for display. */
+/** Formats numbers, times, durations and sizes for display, and parses durations. */
 
 const second = 1_000;
 const units: readonly (readonly [name: string, ms: number])[] = [
@@ -8,7 +8,7 @@ const units: readonly (readonly [name: string, ms: number])[] = [
   ['s', second],
 ];
 
-/** `4 d 9 h`: at most two units. */
+/** Formats a duration with at most two units, such as `4 d 9 h`. */
 export function durationOf(ms: number): string {
   const first = units.findIndex(([, unit]) => ms >= unit);
   if (first < 0) return ms <= 0 ? '0 s' : 'less than 1 s';
@@ -19,7 +19,7 @@ export function durationOf(ms: number): string {
 }
 
 const day = 86_400 * second;
-/** The units that can be typed. A capital M alone is refused: it could mean month or minute. */
+/** The units accepted in a duration. A lone capital `M` is rejected because it could mean month or minute. */
 const typedUnits: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^(?:ms|msecs?|millis|milliseconds?)$/i, 1],
   [/^(?:s|secs?|seconds?)$/i, second],
@@ -32,8 +32,8 @@ const typedUnits: readonly (readonly [names: RegExp, ms: number])[] = [
 ];
 
 /**
- * Whole milliseconds of `4 d 9 h`, `10 min` or `1 month`, which has 30 days; `Infinity` for `never`. Undefined for any
- * other text, for a zero duration, and for `1.000 s`, whose dot may separate thousands.
+ * Parses a duration such as `4 d 9 h`, `10 min` or `1 month` (30 days) into whole milliseconds. Returns `Infinity` for `never` or empty
+ * text, and undefined for invalid text or a zero duration. `1.000 s` is invalid, because the dot could be a thousands separator.
  */
 export function msOfDuration(text: string): number | undefined {
   const words = text.trim().replace(/^in /i, '');
@@ -46,7 +46,7 @@ export function msOfDuration(text: string): number | undefined {
   return ms >= 1 && ms <= Number.MAX_SAFE_INTEGER ? Math.round(ms) : undefined;
 }
 
-/** `14:03:02` for today; with the date for any other day. */
+/** Formats a time as `14:03:02`, preceded by the date unless it is today. */
 export function timeOf(ms: number): string {
   const date = new Date(ms);
   const time = date.toLocaleTimeString('en-GB');
@@ -54,7 +54,7 @@ export function timeOf(ms: number): string {
   return `${date.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })}, ${time}`;
 }
 
-/** `1,204`, and compact (`902k`) from ten thousand on. */
+/** Formats a count as `1,204`. Counts of 10,000 or more are abbreviated, as in `902k`. */
 export function countOf(count: number): string {
   if (count < 10_000) return count.toLocaleString('en');
   return count.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 }).replace('K', 'k');
@@ -66,18 +66,18 @@ export function sizeOf(bytes: number): string {
   return bytes === 1 ? '1 byte' : `${Number((bytes / 1_000 ** power).toPrecision(3))} ${names[power]}`;
 }
 
-/** `1 key`, `2 keys`. */
+/** Formats a count with a singular or plural noun: `1 key`, `2 keys`. */
 export function several(count: number, one: string, many = `${one}s`): string {
   return `${count.toLocaleString('en')} ${count === 1 ? one : many}`;
 }
 
-/** `n1, n2 and n3`. */
+/** Joins names into a list such as `n1, n2 and n3`. */
 export function joined(names: readonly string[]): string {
   const last = names.at(-1) ?? '';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
 }
 
-/** Escapes a text so that a glob pattern matches it literally. */
+/** Escapes text so that it matches literally in a glob pattern. */
 export function escapedGlob(text: string): string {
   return text.replaceAll(/[*?[\]\\]/g, String.raw`\$&`);
 }

@@ -1,6 +1,6 @@
 /**
- * Builds the console's alarm, in three parts: what is wrong, which clients are affected, and what to do. Each part has a heading
- * that is enough on its own, for a reader in a hurry.
+ * Builds the console's alarm, which has three parts: what is wrong, which clients are affected, and what to do. Each part's heading makes
+ * sense on its own, for a reader in a hurry.
  */
 
 import type { ClusterFigures, RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
@@ -12,7 +12,7 @@ import { durationOf, joined, several, timeOf } from './text.ts';
 /** The failed requests of one client. */
 export interface Hurt {
   readonly client: string;
-  /** Failures in each of the last sixty seconds, the earliest first. */
+  /** The number of failures in each of the last 60 seconds, oldest first. */
   readonly seconds: readonly number[];
   readonly title: string;
   readonly text: string;
@@ -27,28 +27,28 @@ export interface Trouble {
     readonly command: string | undefined;
     readonly further: string;
   };
-  /** Other nodes' consoles, offered while this page's node is unreachable. */
+  /** Links to the consoles of other nodes, shown while the node that served this page is unreachable. */
   readonly others: readonly { readonly id: string; readonly url: string }[];
 }
 
 const minuteMs = 60_000;
-/** Failures count as ongoing if the latest is more recent than this. */
+/** Failures are reported as ongoing if the latest occurred within this period. */
 const goesOnMs = 10_000;
 const clientsMax = 3;
 
-/** Remedies for requests that fail while all nodes are up, by their code. */
+/** Advice by error code, for requests that fail although all nodes are up. */
 const advice: readonly (readonly [codes: RegExp, title: string, text: string])[] = [
   [
     /OVERLOADED|^BUSY/,
-    'Send fewer requests at once',
+    'Send fewer concurrent requests',
     'The nodes are overloaded. For a lasting fix, add nodes or use faster disks.',
   ],
   [/DISK_FULL/, 'Free space on the disk', 'Reads and deletes still work.'],
   [/DISK_|LOG_CORRUPT/, 'Check the disk', 'The node’s log shows the disk error.'],
-  [/CLOCK/, 'Set the clock', 'One node’s clock differs from the other nodes’ clocks.'],
+  [/CLOCK/, 'Synchronise the clocks', 'One node’s clock differs from the other nodes’ clocks.'],
 ];
 
-/** Undefined while the cluster is healthy. */
+/** Returns the alarm to show, or undefined if the cluster is healthy. */
 export function troubleOf(seen: Seen): Trouble | undefined {
   const { cluster, requests, isAbsent } = seen;
   if (isAbsent) return ownAbsence(seen);
@@ -68,7 +68,7 @@ export function troubleOf(seen: Seen): Trouble | undefined {
   const isOver = (latest?.at ?? 0) < Date.now() - goesOnMs;
   return {
     what: {
-      title: isOver ? 'Requests have failed' : 'Requests fail',
+      title: isOver ? 'Requests have failed' : 'Requests are failing',
       text: `All ${cluster.members.length} nodes are up. ${sentence(latest?.cause ?? '')}`,
     },
     hurt,
@@ -84,7 +84,7 @@ export function troubleOf(seen: Seen): Trouble | undefined {
   };
 }
 
-/** The alarm for a user without the monitor permission, who can only notify an operator. */
+/** Builds the alarm for a user without the monitor permission. Such a user is only advised to notify an operator. */
 function troubleWithoutFigures({ ready, requests }: Seen): Trouble | undefined {
   const fails = ready === undefined ? '' : failingOf(ready);
   if (fails === '' && requests.failed_last_minute === 0) return undefined;
@@ -104,10 +104,10 @@ function troubleWithoutFigures({ ready, requests }: Seen): Trouble | undefined {
   };
 }
 
-/** Empty while both reads and writes work. */
+/** Says whether reads, writes or both are failing. Returns an empty string if both work. */
 function failingOf({ read, write }: Pick<Readiness, 'read' | 'write'>): string {
-  if (read) return write ? '' : 'Writes fail';
-  return write ? 'Reads fail' : 'Reads and writes fail';
+  if (read) return write ? '' : 'Writes are failing';
+  return write ? 'Reads are failing' : 'Reads and writes are failing';
 }
 
 function ownAbsence({ cluster, atMs }: Seen): Trouble {
@@ -118,11 +118,11 @@ function ownAbsence({ cluster, atMs }: Seen): Trouble {
   const member = cluster?.members.find(({ id }) => id === own);
   return {
     what: {
-      title: `${own} does not answer`,
+      title: `${own} is not responding`,
       text: atMs === 0 ? '' : `This page shows its last known state, from ${timeOf(atMs)}.`,
     },
     hurt: {
-      title: 'Its clients must use other nodes',
+      title: 'Clients must use other nodes',
       text: 'Clients that know several nodes fail over automatically.',
       clients: [],
     },
@@ -140,12 +140,13 @@ function whatIsDown({ members, quorum: { n, r, w }, read, write }: ClusterFigure
   const down = members.filter(({ state }) => state === 'down');
   const up = members.filter(({ state }) => state !== 'down').map(({ id }) => id);
   const shortestMs = Math.min(...down.map(({ silent_ms: ms }) => ms ?? Infinity));
-  const since = Number.isFinite(shortestMs) && shortestMs >= 1_000 ? `For ${durationOf(shortestMs)}. ` : '';
+  const since =
+    Number.isFinite(shortestMs) && shortestMs >= 1_000 ? `Down for ${durationOf(shortestMs)}. ` : '';
   const fails = failingOf({ read, write });
   const works = `Reads and writes continue through ${joined(up)}.`;
-  // With more nodes than replicas, the effect of another failure depends on the key.
+  // Warn if one more node failure would break the quorum. With more nodes than replicas that depends on the key, so there is no warning.
   const isLast = members.length <= n && up.length - 1 < Math.max(r, w) && up.length > 1;
-  const next = isLast ? ' If one more node stops, they fail.' : '';
+  const next = isLast ? ' If one more node stops, requests will fail.' : '';
   return {
     title: `${joined(down.map(({ id }) => id))} ${down.length === 1 ? 'is' : 'are'} down`,
     text: since + (fails === '' ? works + next : `${fails}: too few replicas are up.`),
@@ -159,7 +160,7 @@ function howToStart({ members }: ClusterFigures): Trouble['todo'] {
   const isElsewhere = host !== '' && !/^(?:127\.|localhost$|\[::1\])/.test(host);
   return {
     title: `Start ${joined(down.map(({ id }) => id))}`,
-    text: isElsewhere ? `On ${down.length === 1 ? 'its machine' : 'the first node’s machine'}, ${host}:` : '',
+    text: isElsewhere ? `Run this on ${host}, the host of ${first?.id}:` : '',
     command:
       down.flatMap(({ start }, at) => (at === 0 || !isElsewhere ? (start ?? []) : [])).join(' && ') ||
       undefined,
@@ -167,7 +168,7 @@ function howToStart({ members }: ClusterFigures): Trouble['todo'] {
   };
 }
 
-/** Names the log of a node, or the command that shows it. */
+/** Says where to find a node's log: the command that shows it, if known. */
 function logOf({ id, start }: Partial<Member> = {}): string {
   if (start?.startsWith('npx') === true) return `“npx mini-dynamo logs ${id}”`;
   return start?.includes('systemctl') === true ? '“journalctl -u mini-dynamo”' : 'its log';
@@ -212,7 +213,10 @@ function hurtOf(page: RequestsPage, cluster: ClusterFigures | undefined): Troubl
   const clients = [...byClient].sort(([, left], [, right]) => right.length - left.length);
   return {
     title: `${several(count, 'request')} failed in the last minute`,
-    text: clients.length > clientsMax ? `${several(clients.length - clientsMax, 'more client')} below.` : '',
+    text:
+      clients.length > clientsMax
+        ? `See below for ${several(clients.length - clientsMax, 'more client')}.`
+        : '',
     clients: clients
       .slice(0, clientsMax)
       .map(([client, requests]) => hurtClient(client, requests, cluster, { nowMs, isLowerBound })),
@@ -242,7 +246,7 @@ function hurtClient(
   };
 }
 
-/** The prefix that the keys of the requests share. */
+/** Describes the keys that the requests accessed: a single key, a shared prefix, or the number of keys. */
 function branchOf(requests: readonly NotedRequest[]): string {
   const names = [
     ...new Set(
@@ -263,7 +267,7 @@ function quorumAdvice(requests: readonly NotedRequest[], { members }: ClusterFig
   const up = members.filter(({ state }) => state !== 'down').length;
   const [, letter, count] = /[?&]([rw])=(\d+)/.exec(requests[0]?.request ?? '') ?? [];
   if (count === undefined || Number(count) <= up) return undefined;
-  return `They require ${count} replicas, but only ${several(up, 'node')} ${up === 1 ? 'is' : 'are'} up. With ${letter}=${up} they would succeed.`;
+  return `These requests require ${count} replicas, but only ${several(up, 'node')} ${up === 1 ? 'is' : 'are'} up. With ${letter}=${up} they would succeed.`;
 }
 
 function outcomesOf(requests: readonly NotedRequest[]): string {
@@ -276,7 +280,7 @@ function outcomesOf(requests: readonly NotedRequest[]): string {
 
 function sentence(text: string): string {
   if (text === '') return '';
-  // Do not capitalize a node id.
+  // Do not capitalise a node id.
   const first = /^[a-z]+\d/.test(text) ? text.charAt(0) : text.charAt(0).toUpperCase();
   return `${first}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
 }

@@ -1,8 +1,8 @@
 /**
- * The program `mini-dynamo`: runs a command, reports its failure and sets the exit code.
+ * The entry point of the `mini-dynamo` CLI. Runs a command, reports any error and sets the exit code.
  *
- * Results go to standard output, everything else to standard error. Exit codes: 0 for success, 1 for failure,
- * 2 for wrong arguments, configuration or data (`command-failure.ts`).
+ * Results go to standard output, everything else to standard error. Exit codes: 0 for success, 1 for failure, 2 for invalid arguments,
+ * configuration or data (`command-failure.ts`).
  */
 
 import { CommanderError } from 'commander';
@@ -14,7 +14,7 @@ import { describeError, reasonOf } from '../program/system-error.ts';
 import { outliveOutput, remark } from '../program/terminal.ts';
 
 outliveOutput((error) => {
-  if (process.exitCode === undefined) remark(`The results cannot be written: ${reasonOf(error)}`);
+  if (process.exitCode === undefined) remark(`Cannot write the output: ${reasonOf(error)}`);
   process.exitCode ??= exitCodes.failed;
 });
 
@@ -28,7 +28,7 @@ async function run(commandLine: readonly string[]): Promise<number> {
     await program.parseAsync(translated, { from: 'user' });
     return exitCodes.ok;
   } catch (error) {
-    // Commander has printed its message itself. It also throws after `--help` and `--version`, with code 0.
+    // Commander has already printed the message. It also throws after `--help` and `--version`, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.ok : exitCodes.usage;
     remark(describeError(error));
     return exitCodeOf(error);

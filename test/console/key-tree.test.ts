@@ -59,6 +59,6 @@ test('branches beyond the listed pages are shown with their counts, and with a s
   await new Promise(setImmediate);
   assert.deepEqual(
     tree.rows.map((row) => (row.kind === 'branch' ? `${row.name} ${row.about}` : row.label)),
-    ['cart/ 10', 'session: 1000000', 'there may be more branches: look further, 1 % scanned'],
+    ['cart/ 10', 'session: 1000000', 'more branches may exist: scan more (1 % scanned)'],
   );
 });

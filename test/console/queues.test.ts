@@ -150,8 +150,8 @@ test('a queue of an unknown library is left alone, and so is a flow of a version
   );
   await run('HSET', 'bull:q:7', 'parentKey', 'bull:p:1');
   await run('ZADD', 'bull:q:failed', 1, 7);
-  await assert.rejects(pauseQueue('bull:q', 'paused'), /does not name its library/);
-  await assert.rejects(retryJobs('bull:q', ['7']), /does not name its library/);
+  await assert.rejects(pauseQueue('bull:q', 'paused'), /does not record a library version/);
+  await assert.rejects(retryJobs('bull:q', ['7']), /does not record a library version/);
   await run('HSET', 'bull:q:meta', 'version', 'bullmq:5.79.1');
   assert.equal(await retryJobs('bull:q', ['7']), 0);
   assert.equal(await run('ZCARD', 'bull:q:failed'), 1);

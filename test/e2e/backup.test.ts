@@ -183,7 +183,10 @@ test('an export has one line per key, and imports as the same keys elsewhere', a
 
 test('a backup of one node names the missing nodes, and is restored only on request', async () => {
   const folder = join(first.folder, 'one');
-  assert.match((await succeed(first, 'backup', folder, '--node', 'n2')).stdout, /n2 alone, without n1, n3/);
+  assert.match(
+    (await succeed(first, 'backup', folder, '--node', 'n2')).stdout,
+    /n2 only \(not included: n1, n3\)/,
+  );
   for (const where of [['--merge'], ['--replace', '--data-dir', join(first.folder, 'nowhere')]]) {
     const refused = await command(first, 'restore', folder, ...where);
     assert.equal(refused.code, 1);

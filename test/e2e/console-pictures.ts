@@ -27,7 +27,7 @@ try {
   await fillShop(cluster);
   await picture('console', 'board:weekly', async (page) => {
     for (const name of ['bull:', 'notes/']) await page.getByRole('treeitem', { name }).first().click();
-    await page.getByLabel('Score of place 3').fill('15310');
+    await page.getByLabel('Score at position 3').fill('15310');
     await page.locator('#command').fill('HGETALL user:1042');
     await page.locator('#command').press('Enter');
   });

@@ -86,7 +86,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
   const save = (): Promise<void> => page.locator('#write').click();
 
   test('it says at once that all is well, and shows keys as a tree that the keyboard reaches', async () => {
-    await page.locator('.health', { hasText: 'All 3 nodes are up, and nothing failed' }).waitFor();
+    await page.locator('.health', { hasText: 'All 3 nodes are up, and no request failed' }).waitFor();
     const db = cluster.client();
     await Promise.all(
       ['cart/1', 'cart/2', 'cart/10', 'old:cart', 'x<b>y'].map((name) => db.put(name, `of ${name}`)),
@@ -173,8 +173,8 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await score('ada').fill('1');
     await run(['ZADD', 'board:weekly', 2, 'ada']);
     await save();
-    await page.locator('.save', { hasText: 'ada is 2 now' }).waitFor();
-    await page.getByRole('button', { name: 'Replace that' }).click();
+    await page.locator('.save', { hasText: 'changed ada to 2' }).waitFor();
+    await page.getByRole('button', { name: 'Keep my edit' }).click();
     await save();
     await outcome('Saved.');
     assert.deepEqual(await run(['ZSCORE', 'board:weekly', 'ada']), ['1']);
@@ -197,7 +197,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await choose('steps');
     await press('Remove a');
     await press('Remove c');
-    await page.getByLabel('Item of place 3').fill('D');
+    await page.getByLabel('Item at position 3').fill('D');
     await save();
     await outcome('Saved.');
     assert.deepEqual(await run(['LRANGE', 'steps', 0, -1]), [['b', 'D', 'e']]);
@@ -241,7 +241,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
 
   test('a new set is created, gets an expiry, and shows the current state of search results', async () => {
     await choose('tags');
-    await page.getByLabel('New key, as').selectOption('set');
+    await page.getByLabel('New key type').selectOption('set');
     await press('Add member');
     await page.locator('tr.added input').fill('red');
     await save();
@@ -266,7 +266,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.getByLabel('Expires').fill('1 month');
     await press('Set');
     await says('.expiry .faint', /\d/);
-    await page.getByLabel('Member of place 2').fill('ada');
+    await page.getByLabel('Member at position 2').fill('ada');
     await save();
     await outcome('The member “ada” already exists.');
     await page.getByRole('button', { name: 'Remove ada' }).first().click();
@@ -318,7 +318,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
       ['ZADD', 'bull:mails:failed', Date.now(), 7],
     );
     await choose('orders');
-    await page.locator('h3', { hasText: 'Not acknowledged in mail' }).waitFor();
+    await page.locator('h3', { hasText: 'Unacknowledged entries in mail' }).waitFor();
     assert.deepEqual(await accessibilityFaults(page), []);
     await page.getByRole('button', { name: 'Acknowledge' }).click();
     await outcome('Done.');
@@ -393,8 +393,8 @@ describe('the console', { skip: withoutBrowser() }, () => {
 
   test('a read-only user sees no write controls, and no keys outside their permissions', async () => {
     const reader = await open('board:weekly', { extraHTTPHeaders: { Authorization: 'Bearer reports' } });
-    await reader.locator('.health', { hasText: 'The store works.' }).waitFor();
-    await reader.locator('.facts', { hasText: 'You may read this key, not change it.' }).waitFor();
+    await reader.locator('.health', { hasText: 'The cluster is available.' }).waitFor();
+    await reader.locator('.facts', { hasText: 'You have read-only access to this key.' }).waitFor();
     await says('.keys [role=status]', '2 keys', reader);
     await says('.tree .name', 'weekly', reader);
     await reader.locator('.row.more').waitFor({ state: 'detached' });
@@ -406,7 +406,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.deepEqual(await accessibilityFaults(reader), []);
     await cluster.client().put('board:title', 'This week');
     await choose('board:title', reader);
-    await says('.facts', /^Text, 9 bytes.*You may read this key, not change it/, reader);
+    await says('.facts', /^Text, 9 bytes.*You have read-only access to this key/, reader);
     assert.ok(!(await reader.locator('#value').isEditable()));
     await reader.close();
   });
@@ -429,16 +429,16 @@ describe('the console', { skip: withoutBrowser() }, () => {
     });
     const phone = await open('', { viewport: { width: 390, height: 844 }, colorScheme: 'dark' });
     for (const text of [
-      /^n3 is down.*Reads and writes continue through n1 and n2\. If one more node stops, they fail\./,
+      /^n3 is down.*Reads and writes continue through n1 and n2\. If one more node stops, requests will fail\./,
       /\d+ requests? failed in the last minute/,
-      /billing\d+ writes? to cart\/1, still failing\. They require 3 replicas.*With w=2 they would succeed/,
+      /billing\d+ writes? to cart\/1, still failing\. These requests require 3 replicas.*With w=2 they would succeed/,
       /Start n3npx mini-dynamo start n3Copy/,
     ])
       await says('.alarm', text, phone);
     assert.equal(await phone.evaluate('document.documentElement.scrollWidth'), 390);
     assert.deepEqual(await accessibilityFaults(phone), []);
     await phone.getByRole('button', { name: 'PUT cart/1' }).first().click();
-    await phone.getByRole('button', { name: 'About it' }).click();
+    await phone.getByRole('button', { name: 'Details', exact: true }).click();
     await phone.locator('.about', { hasText: 'Stored, on 2 nodes instead of 3.' }).waitFor();
     await phone.locator('#copies', { hasText: 'hint for n3' }).waitFor();
     await phone.close();
@@ -448,9 +448,12 @@ describe('the console', { skip: withoutBrowser() }, () => {
 
   test('without a quorum every user is told so', async () => {
     await cluster.kill('n2');
-    await says('.alarm', /^n2 and n3 are down.*Reads and writes fail.*start n2 && npx mini-dynamo start n3/);
+    await says(
+      '.alarm',
+      /^n2 and n3 are down.*Reads and writes are failing.*start n2 && npx mini-dynamo start n3/,
+    );
     const reader = await open('', { extraHTTPHeaders: { Authorization: 'Bearer reports' } });
-    await says('.alarm', /^Reads and writes fail.*Tell an operator/, reader);
+    await says('.alarm', /^Reads and writes are failing.*Tell an operator/, reader);
     assert.deepEqual(await accessibilityFaults(reader), []);
     await reader.close();
     await cluster.start('n2');
@@ -466,8 +469,8 @@ describe('the console', { skip: withoutBrowser() }, () => {
       [],
     );
     await cluster.kill('n1');
-    await page.locator('.alarm h2', { hasText: 'n1 does not answer' }).waitFor();
-    const isInTitle = async (): Promise<boolean> => (await page.title()).startsWith('n1 does not answer');
+    await page.locator('.alarm h2', { hasText: 'n1 is not responding' }).waitFor();
+    const isInTitle = async (): Promise<boolean> => (await page.title()).startsWith('n1 is not responding');
     assert.ok(await waitUntil(isInTitle, { boundMs }));
     const link = page.locator('.alarm').getByRole('link', { name: 'n2' });
     assert.equal(await link.getAttribute('href'), `${cluster.url('n2')}/ui`);

@@ -57,8 +57,8 @@ test('down says where it looked, and where the nodes run instead', async () => {
   const elsewhere = ['--config', cluster.local.configPath, '--data-dir', join(cluster.folder, 'elsewhere')];
   const { code, stdout, stderr } = await runCommand(['down', 'n1', ...elsewhere]);
   assert.deepEqual([code, stdout], [0, 'n1 was not running\n']);
-  assert.match(stderr, /with their data in .*elsewhere\)$/m);
-  const found = `with its data in ${cluster.dataDirectory('n1')}: `;
+  assert.match(stderr, /and the data folder .*elsewhere\)$/m);
+  const found = `with its data in ${cluster.dataDirectory('n1')}. To stop it, run: `;
   const [, call = ''] = stderr.split(found);
   assert.match(call, / down n1 --config /);
   assert.ok(call.endsWith(` --data-dir ${cluster.local.dataRoot}\n`), stderr);
@@ -110,7 +110,7 @@ test('ps and health report a killed node, and the others continue to serve', asy
   assert.match(await succeeds('ps'), /^n2 .*not running$/m);
   const health = await onCluster('health');
   assert.equal(health.code, 1);
-  assert.match(health.stdout, /^n1 +ok\nn2 +does not answer/m);
+  assert.match(health.stdout, /^n1 +ok\nn2 +not responding/m);
   const status = await succeeds('status');
   assert.match(status, /^no node should be restarted yet: (?:.*; )?n2 is down(?:; .*)?$/m);
   assert.match(status, /^What to do:$/m);

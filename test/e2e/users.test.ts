@@ -165,7 +165,7 @@ describe('a cluster that gets users while it runs', () => {
       const other = { httpCredentials: { username: 'alice', password: 'secret' } };
       const narrow = await openPage(browser, other);
       await narrow.goto(urlOf('n1'));
-      await narrow.locator('.health', { hasText: 'The store works.' }).waitFor();
+      await narrow.locator('.health', { hasText: 'The cluster is available.' }).waitFor();
       await narrow.getByRole('treeitem', { name: 'cart/' }).waitFor();
     },
   );

@@ -1,4 +1,4 @@
-/** `mini-dynamo backup <folder>`: copies the whole cluster while it runs, or with `--node` one node of it. */
+/** `mini-dynamo backup <folder>`: takes an online backup of the whole cluster, or of a single node with `--node`. */
 
 import { rmdir } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
@@ -30,7 +30,9 @@ interface BackupOptions extends ClientOptions {
   readonly retries: number;
 }
 
-/** The backoff between attempts doubles from the minimum to the maximum. Four retries outlast the restart of a node. */
+/**
+ * The backoff between attempts doubles from the minimum to the maximum. The default of four retries is enough to wait out a node restart.
+ */
 const pauseMsMin = 1_000;
 const pauseMsMax = 60_000;
 const retriesDefault = 4;
@@ -56,7 +58,7 @@ export const backupCommand = withExamples(
   [
     ['backup /backups/monday', 'the whole cluster'],
     ['backup /backups --keep 7', 'for cron: keep seven, link the newest as /backups/latest'],
-    ['backup /backups/n2 --node n2', 'n2 alone'],
+    ['backup /backups/n2 --node n2', 'only n2'],
   ],
 );
 
@@ -67,7 +69,7 @@ async function backup(given: string, options: BackupOptions): Promise<void> {
   try {
     await withRetries(() => attempt(folder, options), options);
   } catch (error) {
-    // If another backup has claimed this folder, it is not empty, so `rmdir` leaves it alone.
+    // Remove the folder only if it is empty. If a concurrent backup is using the same folder, `rmdir` fails harmlessly.
     if (keep !== undefined) await rmdir(folder).catch(() => undefined);
     throw error;
   }
@@ -112,17 +114,17 @@ async function attempt(folder: string, options: BackupOptions): Promise<void> {
     },
   }).catch((error: unknown) => {
     if (error instanceof CommandFailure && !isOne && options.addr !== undefined) {
-      // The peers' addresses may be unreachable from here, as with containers.
-      error.message += `\nTo copy the node at ${asked.name} alone, add --node ${cluster.id}.`;
+      // Suggest a single-node backup, since the other nodes may be unreachable from here, for example inside containers.
+      error.message += `\nTo back up only the node at ${asked.name}, add --node ${cluster.id}.`;
     }
     throw error;
   });
-  const only = taken.length === 1 ? `${taken[0]?.id} alone` : `${taken.length} nodes`;
-  const others = missing.length === 0 ? 'the whole cluster' : `${only}, without ${missing.join(', ')}`;
+  const only = taken.length === 1 ? `${taken[0]?.id} only` : `${taken.length} nodes`;
+  const others = missing.length === 0 ? 'the whole cluster' : `${only} (not included: ${missing.join(', ')})`;
   say(`${folder} is a backup of ${others}.`);
   if (missing.length > 0 && isOne) return;
-  // Tell the nodes that the backup is done. The backup-age alert uses the newest time of all nodes, so it does no harm if a node is
-  // unreachable or runs an earlier release.
+  // Report the completed backup to the nodes. The backup-age alert uses the newest time recorded on any node, so it is harmless if some
+  // nodes are unreachable or run an older release.
   const done = {
     method: 'POST',
     path: '/debug/backup/done',
@@ -133,8 +135,8 @@ async function attempt(folder: string, options: BackupOptions): Promise<void> {
 }
 
 /**
- * The members that are up. Each acknowledged write is on W nodes, so these members have every write as long as fewer
- * than W are down.
+ * Returns the members that are up. Every acknowledged write is on W nodes, so together these members have all acknowledged writes if fewer
+ * than W are down. Throws otherwise.
  */
 async function membersUp(
   asked: InspectedNode,
@@ -144,7 +146,7 @@ async function membersUp(
   if (members.length === 1) return [asked];
   const known = new Map<string, Address>();
   if (options.addr === undefined) {
-    // The file also has the certificates for members that joined later.
+    // Resolve addresses through the nodes file, because its TLS certificates also apply to members that joined after it was written.
     const file = await readNodesFileOrDefault(options.config);
     const { nodes } = await new AnyMember([asked.address], file).cluster();
     for (const { id, address } of nodes) known.set(id, address);
@@ -153,7 +155,7 @@ async function membersUp(
     members.map(async ({ id, url, state }) => {
       const told = url === null ? undefined : parseNodeAddress(url);
       const address = known.get(id) ?? told ?? (id === askedId ? asked.address : undefined);
-      // A busy node may miss its heartbeats for a moment, and still answer.
+      // A busy node can miss heartbeats but still serve requests, so probe it before treating it as down.
       const isDown =
         state === 'down' && (address === undefined || (await healthOf(address)).kind === 'silent');
       return { id, address, isDown };
@@ -162,15 +164,19 @@ async function membersUp(
   const down = located.filter(({ isDown }) => isDown).map(({ id }) => id);
   if (down.length >= quorum.w) {
     throw new CommandFailure(
-      `${down.join(' and ')} are down, and may have acknowledged writes that no other node has. Start them first.`,
+      `${down.join(' and ')} are down, and may hold the only copies of acknowledged writes. Start them before taking a backup.`,
     );
   }
   if (down.length > 0)
-    remark(`${down.join(', ')}: down, and left out. The other nodes have every acknowledged write.`);
+    remark(
+      `Skipping nodes that are down: ${down.join(', ')}. The other nodes have every acknowledged write.`,
+    );
   return located
     .filter(({ isDown }) => !isDown)
     .map(({ id, address }) => {
       if (address !== undefined) return { name: id, address };
-      throw new LastingFailure(`The address of ${id} is unknown. Name a nodes file that has it (--config).`);
+      throw new LastingFailure(
+        `The address of ${id} is unknown. Use --config to specify a nodes file that lists it.`,
+      );
     });
 }

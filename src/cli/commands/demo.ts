@@ -1,8 +1,8 @@
 /**
- * `mini-dynamo demo`: runs and checks failure scenarios on temporary clusters. The last one runs without hinted handoff.
+ * `mini-dynamo demo`: runs and checks failure scenarios on temporary clusters. The last scenario runs without hinted handoff.
  *
- * The nodes are real processes with a temporary data folder and their own ports; `./data` and a running
- * cluster are not touched. After a failed step the folder with the logs stays.
+ * The nodes are real processes with their own ports and a temporary data folder, so `./data` and any running cluster are unaffected. If a
+ * step fails, the folder is kept so that the logs can be inspected.
  */
 
 import { Command } from 'commander';
@@ -35,7 +35,7 @@ async function demo(): Promise<void> {
   say(`\nAll ${steps.passed} steps passed.`);
 }
 
-/** Runs stories on a cluster and removes it. After a failed step its folder stays. */
+/** Runs scenarios (`Story`) on a cluster, then deletes the cluster. If a step fails, the cluster's folder is kept. */
 async function tellOn(cluster: ThrowawayCluster, told: readonly Story[], steps: Steps): Promise<void> {
   const interrupt = (): void => {
     void cluster.remove().finally(() => process.exit(interruptedExitCode));
@@ -47,14 +47,14 @@ async function tellOn(cluster: ThrowawayCluster, told: readonly Story[], steps: 
   if (failed !== undefined) {
     await cluster.kill(...cluster.ids);
     throw new CommandFailure(
-      `${failed}: this step failed.\nThe logs of the nodes are in ${cluster.local.dataRoot}/<node>/node.log.`,
+      `The demo failed at "${failed}".\nThe node logs are in ${cluster.local.dataRoot}/<node>/node.log.`,
     );
   }
   await cluster.remove();
   process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
 }
 
-/** Runs all stories. Returns the title of the first that fails; undefined on success. */
+/** Starts the cluster and runs the scenarios in order. Returns the title of the first failed scenario, or undefined if all pass. */
 async function tellAll(
   cluster: ThrowawayCluster,
   told: readonly Story[],

@@ -20,11 +20,11 @@ const firstPort = 9001;
 export const devCommand = withExamples(
   withPrivateFiles(new Command('dev'))
     .description('run a development cluster in the foreground; Ctrl+C stops it and deletes its data')
-    .option('-n, --nodes <count>', 'how many nodes', parseInteger(1, nodesMax), 3)
+    .option('-n, --nodes <count>', 'the number of nodes', parseInteger(1, nodesMax), 3)
     .option('-k, --keep <folder>', 'keep the data in this folder between runs')
     .action(dev),
   [
-    ['dev', 'three nodes, on the first free ports from 9001 on'],
+    ['dev', 'three nodes, on the first free ports starting at 9001'],
     ['dev --keep ./dev-data', 'keep the data between runs'],
   ],
 );
@@ -36,7 +36,7 @@ async function dev({ nodes, keep }: DevOptions): Promise<void> {
   if (keepIn !== undefined) await mkdir(keepIn, { recursive: true });
   // Allow `FLUSHALL`, because developers and test suites want to empty the store between runs.
   const settings = { redisFlush: true, groups: ['{}', 'bull:'] };
-  // The nodes are separate processes, so only this timer keeps the command alive.
+  // Keep the event loop alive. The nodes are separate processes, so without this timer the command would exit.
   const awake = setInterval(() => undefined, 60_000);
   const cluster = await TestCluster.create({ count: nodes, settings, keepIn, firstPort });
   try {
@@ -59,5 +59,7 @@ function tell(cluster: TestCluster, keepIn: string | undefined): void {
   say(`  curl -X PUT -d hello ${cluster.url(first)}/kv/greeting`);
   say(`  curl ${cluster.url(second)}/kv/greeting`);
   say('');
-  say(`Ctrl+C stops it${keepIn === undefined ? ' and deletes its data' : `; the data stays in ${keepIn}`}.`);
+  say(
+    `Press Ctrl+C to stop the cluster${keepIn === undefined ? ' and delete its data' : `; its data is kept in ${keepIn}`}.`,
+  );
 }

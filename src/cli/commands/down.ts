@@ -22,9 +22,9 @@ import { clusterCommand, waitOption, withExamples } from '../options/command-opt
 import { printedCommand } from '../../program/printed-command.ts';
 import { remark, say } from '../../program/terminal.ts';
 
-/** A clean stop drains requests and writes a checkpoint: seconds, even with millions of keys. */
+/** How long to wait for a clean stop. Draining requests and writing a checkpoint takes seconds, even with millions of keys. */
 const defaultStopWaitMs = 20_000;
-/** Generous, so that a slow node on a busy machine is not mistaken for a stopped one. */
+/** The timeout for probing a node. It is generous, so that a slow node on a busy machine is not reported as stopped. */
 const answerTimeoutMs = 5_000;
 
 interface DownOptions extends ClusterLocation {
@@ -50,7 +50,7 @@ export const killCommand = withExamples(
     .action(kill),
   [
     ['kill n2', 'n2 crashes; reads and writes continue'],
-    ['kill n1 n2 n3', 'a power cut; nothing acknowledged is lost'],
+    ['kill n1 n2 n3', 'simulate a power cut; no acknowledged write is lost'],
   ],
 );
 
@@ -60,7 +60,7 @@ async function down(ids: readonly string[], options: DownOptions): Promise<void>
   await end(cluster, chosenNodes(cluster, ids), {
     command: 'down',
     stop: async (node) => await stopNode(await processesOf(cluster, node), options.wait),
-    killed: `did not stop within ${seconds} s and was killed; nothing acknowledged is lost`,
+    killed: `did not stop within ${seconds} s and was killed; no acknowledged write was lost`,
   });
 }
 
@@ -97,7 +97,9 @@ async function end(
     throw new CommandFailure(`${remaining.join(', ')} did not exit even after SIGKILL`);
 }
 
-/** The processes to kill. Naming the first worker kills the whole node. Any other worker is killed alone, and its node restarts it. */
+/**
+ * Returns the processes to kill. Killing worker 1 kills the whole node. Any other worker is killed on its own, and the node restarts it.
+ */
 async function victimsOf(cluster: LocalCluster, node: ClusterNode): Promise<readonly RunningProcess[]> {
   if (node.worker === undefined || node.worker.number === 1) return processesOf(cluster, node);
   const running = await processOf(cluster, node);
@@ -105,8 +107,8 @@ async function victimsOf(cluster: LocalCluster, node: ClusterNode): Promise<read
 }
 
 /**
- * Explains why `kill` or `down` found no process, after "n1 was not running": it names the searched folder, and nodes that run
- * elsewhere.
+ * Returns the hints to print after "n1 was not running": which data folder was searched, and which of the nodes are running from a
+ * different folder.
  */
 async function whereElse(
   cluster: LocalCluster,
@@ -116,7 +118,7 @@ async function whereElse(
   if (nodes.length === 0) return [];
   const found = await Promise.all(nodes.map((node) => elsewhere(cluster, node, command)));
   return [
-    `(nodes of ${cluster.configPath}, with their data in ${cluster.dataRoot})`,
+    `(using the nodes file ${cluster.configPath} and the data folder ${cluster.dataRoot})`,
     ...found.filter((sentence) => sentence !== undefined),
   ];
 }
@@ -131,9 +133,9 @@ async function elsewhere(
   const log = reply.kind === 'answered' ? replyFields(reply.body).get('kv_wal') : undefined;
   if (typeof log !== 'string') return undefined;
   const folder = dirname(log);
-  const answers = `${nameOf(node)} still answers, with its data in ${folder}`;
-  // Only `up` and `start` name the folder after the node, so for any other folder there is no command to suggest.
+  const answers = `${nameOf(node)} is still running, with its data in ${folder}`;
+  // Only `up` and `start` name the data folder after the node. If the name differs, there is no command to suggest.
   if (basename(folder) !== node.id) return answers;
   const place = ['--config', cluster.configPath, '--data-dir', dirname(folder)];
-  return `${answers}: ${printedCommand(command, node.id, ...place)}`;
+  return `${answers}. To stop it, run: ${printedCommand(command, node.id, ...place)}`;
 }

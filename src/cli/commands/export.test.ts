@@ -42,7 +42,7 @@ test(
     };
     const failed = await run('100');
     const [, from = ''] =
-      /keys\.jsonl cannot be written: .*\nResume with: .* --from ([0-9a-f]{16})\n$/.exec(failed) ?? [];
+      /Cannot write to .*keys\.jsonl: .*\nResume with: .* --from ([0-9a-f]{16})\n$/.exec(failed) ?? [];
     assert.notEqual(from, '', failed);
     assert.ok((await names()).length < keys.length);
     assert.match(await run('unlimited', '--from', from), /keys exported/);

@@ -1,4 +1,4 @@
-/** `mini-dynamo export [file]`: writes all keys with their values, a line of JSON for each. */
+/** `mini-dynamo export [file]`: writes all keys and their values, by default as one line of JSON per key. */
 
 import { open, stat, truncate } from 'node:fs/promises';
 import { finished } from 'node:stream/promises';
@@ -28,7 +28,7 @@ interface ExportOptions extends ClientOptions {
 export const exportCommand = withExamples(
   withPrivateFiles(askingCommand('export'))
     .description('write all keys and values as JSON Lines, to a new file or the standard output')
-    .argument('[file]', 'a new file; without it, the standard output')
+    .argument('[file]', 'the file to create (default: the standard output)')
     .option('--prefix <text>', 'only keys with this prefix', '')
     .addOption(
       new Option('--format <format>', 'JSON Lines, or Redis commands for redis-cli --pipe')
@@ -63,7 +63,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
       output.write(text, (error) => {
         if (error) {
           const reason = reasonOf(output.errored ?? error);
-          return reject(new CommandFailure(`${file ?? 'The standard output'} cannot be written: ${reason}`));
+          return reject(new CommandFailure(`Cannot write to ${file ?? 'the standard output'}: ${reason}`));
         }
         wholeBytes += Buffer.byteLength(text);
         resolve();
@@ -76,18 +76,19 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
     remark(`${JSON.stringify(keyNameOf(key))}: ${reason}`);
   };
   const result = await exportKeys({ client, task, prefix, from, onRefused, write });
-  // The reader of the output, such as `head`, has closed it.
+  // Stop silently if a downstream program such as `head` has closed the pipe.
   if (!isRead()) return;
   const { keys, isPartial, wereMoving } = result;
   if (file !== undefined && output.errored === null) {
     output.end();
     await finished(output);
   } else if (file !== undefined) {
-    // A full disk may have left half a line, which would corrupt the first line of a resumed export.
+    // A full disk may have left a partial line. Remove it, or it would corrupt the first line of a resumed export.
     await truncate(file, wholeBytes);
   }
   remark(`${keys} keys exported`);
-  if (isPartial) remark('This user may not read all keys. The export has only the readable keys.');
+  if (isPartial)
+    remark('This user lacks permission to read some keys. Only the readable keys were exported.');
   if (wereMoving) {
     remark(
       'Keys were migrating into key groups during the export: some may be missing or duplicated. ' +
@@ -98,7 +99,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
   if (refused > 0) throw new CommandFailure(`${refused} keys could not be read, and are not in the export.`);
 }
 
-/** Creates a file, or opens an existing file to append to it. Never overwrites. */
+/** Creates a new file or, if `isOld`, opens the file for appending. Never overwrites existing data. */
 async function openOutput(file: string, isOld: boolean): Promise<Writable> {
   try {
     const output = (await open(file, isOld ? 'a' : 'wx')).createWriteStream({ flush: true });
@@ -106,6 +107,6 @@ async function openOutput(file: string, isOld: boolean): Promise<Writable> {
     return output.on('error', () => undefined);
   } catch (error) {
     if (errnoOf(error) !== 'EEXIST') throw error;
-    throw new CommandFailure(`${file} already exists. Name a new file.`, { cause: error });
+    throw new CommandFailure(`${file} already exists. Choose a different file name.`, { cause: error });
   }
 }

@@ -28,7 +28,7 @@ interface FollowCommandOptions extends ClientOptions {
   readonly key?: string;
 }
 
-/** The variable that `redis-cli` reads too. */
+/** The environment variable for the Redis password, as in `redis-cli`. */
 const passwordVariable = 'REDISCLI_AUTH';
 const defaultPort = 6379;
 /** Maximum number of differing keys to print. */
@@ -42,16 +42,16 @@ export const followCommand = withExamples(
       `redis://[user[:password]@]host[:port], or rediss:// for TLS; the password may be in ${passwordVariable}`,
       parseServer,
     )
-    .option('--check', 'only compare the keys of the server and the cluster, while both are in use')
+    .option('--check', 'compare the server with the cluster instead of replicating; both can stay in use')
     .option(
       '--delete',
-      'delete keys from the cluster that the server lacks; use only if the cluster holds no other data',
+      'delete keys that exist in the cluster but not on the server; use only if the cluster holds no other data',
     )
     .option(
       '--accept-loss',
-      'overwrite or delete keys even if the cluster may hold the only copy, as after a flush or rollback of the server. That data is lost',
+      'allow data loss: overwrite or delete keys even if the cluster may hold the only copy, for example after the server was flushed or rolled back',
     )
-    .option('--skip', 'exit 0 even if some keys could not be written, or differ')
+    .option('--skip', 'exit 0 even if some keys differ or could not be written')
     .option('--folder <folder>', 'temporary folder for the RDB snapshot of the server', tmpdir())
     .option('--cacert <file>', 'the CA certificate to verify the server with')
     .option('--cert <file>', 'the client certificate to present to the server')
@@ -95,10 +95,10 @@ async function followServer(
     ...(firstLost === undefined
       ? []
       : [
-          `Copied keys have disappeared from the cluster, such as ${firstLost}. Run the same command to copy all keys again.`,
+          `Some copied keys, such as ${firstLost}, are now missing from the cluster. Run the same command to copy all keys again.`,
         ]),
     ...(refused.size === 0 ? [] : [`${refused.size} keys could not be written.`]),
-    ...(extra === 0 ? [] : [`${extra} keys were only in the cluster.`]),
+    ...(extra === 0 ? [] : [`${extra} keys exist in the cluster but not on the server.`]),
   ];
   if (refused.size > 0) for (const [key, reason] of refused) remark(`${key}: ${reason}`);
   if (left.length === 0) return;
@@ -119,9 +119,12 @@ async function check(task: LongTask, source: RedisServer, options: FollowCommand
   };
   const { equal, different, busy } = await compareStores({ server, cluster, task, onDifference });
   const changing =
-    busy === 0 ? '' : ` ${busy} kept changing during the comparison: check again when the server is idle.`;
+    busy === 0
+      ? ''
+      : ` ${busy} keys kept changing during the comparison: check again when the server is idle.`;
   say(`${equal} keys are equal, ${different} differ.${changing}`);
-  if (different > 0 && options.skip !== true) throw new CommandFailure('The two sides differ.');
+  if (different > 0 && options.skip !== true)
+    throw new CommandFailure('The data in the cluster differs from the data on the server.');
 }
 
 function parseServer(text: string): RedisServer {
@@ -132,14 +135,16 @@ function parseServer(text: string): RedisServer {
   const parsed =
     url === undefined || !isKnown ? undefined : parseAddress(`${url.hostname}:${url.port || defaultPort}`);
   if (url === undefined || parsed?.ok !== true) {
-    throw new InvalidArgumentError('It must be like redis://old:6379, or rediss:// for TLS.');
+    throw new InvalidArgumentError('Expected a URL such as redis://old:6379, or rediss://old:6379 for TLS.');
   }
   if (!/^\/?$/.test(url.pathname))
-    throw new InvalidArgumentError('All databases are followed: leave out the path.');
+    throw new InvalidArgumentError(
+      'The URL must not include a database number, because all databases are replicated.',
+    );
   const password = url.password === '' ? process.env[passwordVariable] : decodeURIComponent(url.password);
   const name = decodeURIComponent(url.username);
   if (name !== '' && password === undefined)
-    throw new UsageFailure(`Set the password of ${name} in ${passwordVariable}.`);
+    throw new UsageFailure(`No password was given for the user ${name}. Set ${passwordVariable}.`);
   const address: Address = url.protocol === 'rediss:' ? { ...parsed.address, tls: {} } : parsed.address;
   return { address, ...(password !== undefined && { login: { name, password } }) };
 }
@@ -148,7 +153,7 @@ function withCertificates(server: RedisServer, { cacert, cert, key }: FollowComm
   if (cacert === undefined && cert === undefined && key === undefined) return server;
   const { address } = server;
   if (address.tls === undefined)
-    throw new UsageFailure(`Certificates require rediss://${formatAddress(address)}.`);
+    throw new UsageFailure(`--cacert, --cert and --key require TLS. Use rediss://${formatAddress(address)}.`);
   if ((cert === undefined) !== (key === undefined))
     throw new UsageFailure('--cert and --key must be given together.');
   const shown = cert === undefined || key === undefined ? undefined : { cert, key };

@@ -12,12 +12,15 @@ export const healthCommand = withExamples(
   inspectCommand('health')
     .description('check the health of every node; exit code 1 if any is unhealthy')
     .argument('[ids...]', 'only these nodes')
-    .option('--in <folder>', 'only the node that has its data in this folder, wherever it listens')
+    .option(
+      '--in <folder>',
+      'check only the node that uses this data folder; its address is detected automatically',
+    )
     .action(health),
   [
     ['health', ''],
     ['health n2', ''],
-    ['health --in /var/lib/mini-dynamo', 'for a health check on the machine of a node'],
+    ['health --in /var/lib/mini-dynamo', 'a local health check, run on the same host as the node'],
   ],
 );
 
@@ -36,16 +39,17 @@ async function health(
     formatTable(
       answers.map(({ name, answer }) => {
         if (answer.kind === 'yes') return [name, 'ok'];
-        return [name, answer.kind === 'no' ? answer.message : `does not answer: ${answer.message}`];
+        return [name, answer.kind === 'no' ? answer.message : `not responding: ${answer.message}`];
       }),
     ),
   );
   const unwell = answers.filter(({ answer }) => answer.kind !== 'yes');
-  if (unwell.length > 0) throw new CommandFailure(`${unwell.length} of ${answers.length} nodes not ok`);
+  if (unwell.length > 0)
+    throw new CommandFailure(`${unwell.length} of ${answers.length} nodes failed the health check`);
 }
 
 function nodeIn(folder: string): Address {
   const address = addressOfNodeIn(folder);
-  if (address === undefined) throw new CommandFailure(`No node runs with its data in ${folder}.`);
+  if (address === undefined) throw new CommandFailure(`No running node uses the data folder ${folder}.`);
   return address;
 }

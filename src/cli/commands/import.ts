@@ -40,7 +40,7 @@ export const importCommand = withExamples(
     .argument('[file]', 'the file to import (default: the standard input)')
     .option(
       '--overwrite',
-      'also overwrite newer values in the cluster, and restore keys that were deleted since',
+      'also overwrite newer values in the cluster, and restore keys that were deleted after the export',
     )
     .option('--skip', 'exit 0 even if some keys could not be written')
     .option(
@@ -56,7 +56,7 @@ export const importCommand = withExamples(
     ['import keys.jsonl', ''],
     ['import carts.jsonl.gz --addr 10.0.0.7:9001', ''],
     ['import /var/lib/redis/dump.rdb', 'all keys of a Redis server'],
-    ['import /var/lib/redis/appendonlydir', 'the same from its append-only files'],
+    ['import /var/lib/redis/appendonlydir', 'all keys of a Redis server, from its append-only files'],
   ],
 );
 
@@ -83,7 +83,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   if (areForeign) {
     const expiries = new HeldExpiries();
     if (file !== undefined) {
-      // A corrupt file is found here, before anything is written.
+      // Validate the whole file first, so that corruption is detected before anything is written.
       let keys = 0;
       for await (const _ of entriesOfRedis(first.all, { sender, expiries })) {
         keys++;
@@ -114,9 +114,9 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   for (const fault of faults) remark(fault);
   if (counts.refused > faults.length) remark(`… and ${counts.refused - faults.length} others`);
   failUnlessDone(result);
-  // The incremental AOF is empty if the server has had no writes since its last base file.
+  // An incremental AOF is empty if the server has had no writes since its last AOF rewrite.
   const mayBeEmpty = areForeign || options.from > 1 || file?.endsWith('.incr.aof') === true;
-  // The export of an empty store is empty, so that is not a failure.
+  // Only warn about empty input, since exporting an empty cluster produces an empty file.
   if (!mayBeEmpty && sumOf(counts) === 0) remark('The input is empty.');
   if (counts.refused === 0) return;
   const text =
@@ -126,15 +126,16 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
 }
 
 interface Input {
-  /** 0 where the length is unknown. */
+  /** The input size in bytes; 0 if unknown. */
   readonly bytes: number;
-  /** Each call reads from the beginning. The standard input can be read only once. */
+  /** Reads the input. Each call restarts from the beginning, except that standard input can be read only once. */
   readonly chunks: () => Chunks;
 }
 
 async function inputOf(file: string | undefined): Promise<Input> {
   if (file === undefined) {
-    if (process.stdin.isTTY) throw new UsageFailure('Name a file, or pipe one in.');
+    if (process.stdin.isTTY)
+      throw new UsageFailure('Specify a file to import, or pipe data to the standard input.');
     if (fstatSync(process.stdin.fd).isDirectory()) throw new UsageFailure('The standard input is a folder.');
     return { bytes: 0, chunks: () => process.stdin };
   }
