@@ -10,9 +10,8 @@
  *   await cluster.start('n3');
  *   await cluster.untilLevel();
  *
- * The nodes are processes on free ports of the loopback, with their data in a temporary folder. Closing the cluster removes
- * everything, and so does the exit of the test run, even if it is killed (`keeper.ts`). Test files may run their clusters at the
- * same time.
+ * The nodes are processes that listen on free loopback ports, with their data in a temporary folder. Closing the cluster removes
+ * everything, and so does the exit of the test run, even if it is killed (`keeper.ts`). Test files may run their clusters at the same time.
  */
 
 import { isError } from '../core/errors.ts';
@@ -41,15 +40,15 @@ import type { FromKeeper, Link, ToKeeper } from './keeper.ts';
 export interface TestClusterOptions {
   /** Number of nodes, named `n1`, `n2`, …; 3 by default. */
   readonly nodes?: number;
-  /** Further fields of `nodes.json`, such as `{ w: 3 }`. */
+  /** Additional settings for `nodes.json`, such as `{ w: 3 }`. */
   readonly settings?: Readonly<Record<string, unknown>>;
 }
 
-/** Options of a test cluster, including the options for the command `dev`. */
+/** Options of a test cluster, including those that only `mini-dynamo dev` uses. */
 export interface CreateOptions {
   readonly count: number;
   readonly settings: Readonly<Record<string, unknown>>;
-  /** A folder for the data; closing the cluster keeps it. */
+  /** A folder to use for the data instead of a temporary one. It is not removed when the cluster closes. */
   readonly keepIn?: string | undefined;
   /** The nodes listen for clients on the first free ports at or above this one. */
   readonly firstPort?: number;
@@ -57,12 +56,12 @@ export interface CreateOptions {
 
 export const nodesMax = 9;
 const waitMs = 60_000;
-/** Another program may take a free port before the node does, so a start is tried again with other ports. */
+/** Maximum attempts to start a cluster. Each uses new ports, because another program may bind a free port before the node does. */
 const attemptsMax = 5;
 
 /**
- * Starts a cluster; resolves once its nodes are ready and see each other. If a node does not start, rejects
- * with the end of its log.
+ * Starts a cluster, and resolves once its nodes are ready and connected to each other. If a node fails to start, rejects with the last
+ * lines of that node's log.
  */
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const { nodes = 3 } = options;
@@ -76,7 +75,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
       return cluster;
     } catch (error) {
       await cluster.close();
-      // The node is another process, so the system's error code arrives only as part of its log.
+      // The node is a separate process, so the system error code is available only in the log lines that the message quotes.
       const isTaken = isError(error) && error.message.includes('EADDRINUSE');
       if (!isTaken || attempt === attemptsMax) throw error;
     }
@@ -84,10 +83,12 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
 }
 
 export class TestCluster implements AsyncDisposable {
-  /** Holds the data and logs of the nodes. */
+  /** The folder with the nodes' data and logs. */
   readonly folder: string;
   readonly #keeper: Keeper;
-  /** Each node has its own nodes file, which routes its peer connections through the proxies of the keeper. */
+  /**
+   * The cluster as each node sees it. Each node has its own nodes.json, which routes its peer connections through the `Keeper`'s proxies.
+   */
   readonly #local: ReadonlyMap<string, LocalCluster>;
   readonly #remove: () => Promise<void>;
 
@@ -103,7 +104,7 @@ export class TestCluster implements AsyncDisposable {
     this.#remove = remove;
   }
 
-  /** Writes the nodes files but starts no node. Throws `CONFIG_INVALID` for invalid settings. */
+  /** Writes the configuration files but starts no node. Throws `CONFIG_INVALID` for invalid settings. */
   static async create(options: CreateOptions): Promise<TestCluster> {
     const { keepIn } = options;
     const folder = keepIn ?? (await mkdtemp(join(tmpdir(), 'mini-dynamo-test-')));
@@ -125,22 +126,22 @@ export class TestCluster implements AsyncDisposable {
     return [...this.#local.keys()];
   }
 
-  /** The address of a node for HTTP. */
+  /** The HTTP URL of a node. */
   url(node: string): string {
     return `http://127.0.0.1:${this.#nodeNamed(node).address.port}`;
   }
 
-  /** The address of a node for Redis clients. */
+  /** The Redis URL of a node. */
   redisUrl(node: string): string {
     return `redis://127.0.0.1:${this.#nodeNamed(node).address.port}`;
   }
 
-  /** A client of one node, or of all nodes. */
+  /** Creates a client for the given node, or by default for all nodes. */
   client(node?: string, options: ConnectOptions = {}): Client {
     return connect(node === undefined ? this.nodes.map((name) => this.url(name)) : this.url(node), options);
   }
 
-  /** Starts nodes; resolves once they are ready and all running nodes see each other. */
+  /** Starts nodes, and resolves once they are ready and all running nodes are connected to each other. */
   async start(...names: readonly string[]): Promise<void> {
     await Promise.all(names.map((name) => bringUp(this.#localOf(name), [this.#nodeNamed(name)], waitMs)));
     const running = await this.#running();
@@ -165,8 +166,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Cuts all links between two groups of nodes; `right` is all other nodes by default. Clients still reach
-   * all nodes.
+   * Blocks all traffic between two groups of nodes. `right` defaults to all nodes that are not in `left`. Clients can still reach every
+   * node.
    */
   async partition(left: readonly string[], right?: readonly string[]): Promise<void> {
     for (const name of [...left, ...(right ?? [])]) this.#nodeNamed(name);
@@ -174,15 +175,13 @@ export class TestCluster implements AsyncDisposable {
     await this.#keeper.ask({ kind: 'partition', left, right: right ?? others });
   }
 
-  /** Removes all network partitions; resolves once the running nodes see each other. */
+  /** Removes all network partitions, and resolves once the running nodes have reconnected. */
   async heal(): Promise<void> {
     await this.#keeper.ask({ kind: 'partition', left: [], right: [] });
     await waitUntilConnected(await this.#running(), waitMs);
   }
 
-  /**
-   * Waits until the running nodes see each other and keep no hints: each then has the writes that it missed.
-   */
+  /** Waits until the running nodes are connected and hinted handoff has finished, so that each node has the writes that it missed. */
   async untilLevel(): Promise<void> {
     const running = await this.#running();
     const amiss = await waitUntilConnected(running, waitMs);
@@ -194,7 +193,9 @@ export class TestCluster implements AsyncDisposable {
       { boundMs: waitMs },
     );
     if (amiss.length > 0 || !isInSync) {
-      throw new Error(`the nodes did not get in sync: ${amiss.join('; ') || 'hints are still pending'}`);
+      throw new Error(
+        `timed out waiting for the nodes to be in sync: ${amiss.join('; ') || 'hints are still pending'}`,
+      );
     }
   }
 
@@ -211,7 +212,7 @@ export class TestCluster implements AsyncDisposable {
   #localOf(name: string): LocalCluster {
     const local = this.#local.get(name);
     if (local === undefined)
-      throw new RangeError(`there is no node ${name}; there are ${this.nodes.join(', ')}`);
+      throw new RangeError(`unknown node ${name}; the nodes are ${this.nodes.join(', ')}`);
     return local;
   }
 
@@ -231,7 +232,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Writes a nodes file for each node, which routes its peer connections through the proxies of the keeper. */
+/** Writes a separate nodes.json for each node. The file routes the node's peer connections through the `Keeper`'s proxies. */
 async function writeConfigs(
   options: CreateOptions & { readonly folder: string; readonly keeper: Keeper },
 ): Promise<ReadonlyMap<string, LocalCluster>> {
@@ -273,8 +274,8 @@ async function writeConfigs(
 }
 
 /**
- * A handle to the keeper (`keeper.ts`), the helper process that proxies peer connections and cleans up. It answers one message at a
- * time.
+ * A handle to the keeper (`keeper.ts`), the helper process that proxies peer connections and cleans up after the test run. Requests are
+ * sent to it one at a time.
  */
 class Keeper {
   readonly #child: ChildProcess;

@@ -2,8 +2,8 @@
  * A cluster of real processes in a temporary folder and on random ports, for `demo` and the end-to-end tests.
  * It never touches `./data` or the cluster of `./nodes.json`.
  *
- * All nodes share one nodes file, so every command works on this cluster. `test-cluster.ts` gives each node
- * its own file instead, to cut links between nodes.
+ * All nodes share one nodes.json, so every CLI command works on this cluster. `test-cluster.ts` gives each node its own file instead, so
+ * that it can block traffic between nodes.
  */
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -29,15 +29,15 @@ const stopWaitMs = 20_000;
 
 export interface ThrowawayOptions {
   readonly nodes: number;
-  /** Further fields of the nodes file. */
+  /** Additional settings for nodes.json. */
   readonly settings?: Readonly<Record<string, unknown>>;
-  /** A folder for the data instead of a temporary one, such as a small file system. */
+  /** A folder to use for the data instead of a temporary one, for example on a small file system. */
   readonly dataRoot?: string;
 }
 
 export class ThrowawayCluster {
   #local: LocalCluster;
-  /** Holds the nodes file and, by default, the data. */
+  /** The folder with nodes.json and, by default, the data. */
   readonly folder: string;
 
   protected constructor(local: LocalCluster, folder: string) {
@@ -45,7 +45,7 @@ export class ThrowawayCluster {
     this.folder = folder;
   }
 
-  /** Writes the nodes file but starts no node. The nodes are n1, n2, … */
+  /** Writes nodes.json but starts no node. The nodes are named n1, n2, … */
   static async create(options: ThrowawayOptions): Promise<ThrowawayCluster> {
     const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-'));
     const ports = await freePorts(options.nodes);
@@ -67,7 +67,7 @@ export class ThrowawayCluster {
     return this.#local;
   }
 
-  /** Reads the members again: some may have joined or left. */
+  /** Reloads the membership, since nodes may have joined or left. */
   async lookAgain(): Promise<void> {
     const { configPath, dataRoot } = this.#local;
     this.#local = await openLocalCluster({ config: configPath, dataDir: dataRoot });
@@ -93,13 +93,13 @@ export class ThrowawayCluster {
     return dataDirectoryOf(this.local, this.node(id));
   }
 
-  /** Starts the given nodes (default: all), and waits until they answer. */
+  /** Starts the given nodes (default: all), and waits until they respond. */
   async start(...ids: readonly string[]): Promise<void> {
     const nodes = ids.length === 0 ? startedNodes(this.local.settings) : ids.map((id) => this.node(id));
     await bringUp(this.local, nodes, defaultStartWaitMs);
   }
 
-  /** Waits until every node counts every other as up; throws when one never does. */
+  /** Waits until every node sees all others as up. Throws on timeout. */
   async connected(): Promise<void> {
     const amiss = await waitUntilConnected(this.nodes, defaultStartWaitMs);
     if (amiss.length > 0) throw new CommandFailure(amiss.join('\n'));
@@ -116,7 +116,7 @@ export class ThrowawayCluster {
     return stopNode(await processesOf(this.local, this.node(id)), stopWaitMs);
   }
 
-  /** Kills all nodes and removes every trace. */
+  /** Kills all nodes and deletes their files. */
   async remove(): Promise<void> {
     await this.kill(...this.ids);
     await this.lookAgain();

@@ -16,39 +16,39 @@ import type { LongTask } from './long-task.ts';
 import { forEachAtOnce, KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
 import type { KeyVersion } from './version-writer.ts';
 
-/** Requests collections in their stored encoding; other values are always returned as stored. */
+/** The `Accept` header. It requests collections in their stored encoding; other values are always returned as stored. */
 const accept = [...kinds.keys(), '*/*'].join(', ');
 const unnamedType = 'application/octet-stream';
 const itemsRange = /^items \d+-(\d+)\/(\d+)$/;
-/** Where the first page begins. */
+/** The cursor of the first page. */
 export const firstCursor = '0'.repeat(16);
 
 /** A key with its value, or a part of a large collection. */
 export interface ExportedPart extends KeyVersion {
   readonly value: Uint8Array;
-  /** Whether it is the last part of its key. */
+  /** Whether this is the last or only part of the value. */
   readonly isLast: boolean;
 }
 
 export interface ExportOptions {
   readonly client: RetryingClient;
   readonly task: LongTask;
-  /** The key prefix as text; the request has it percent-encoded. */
+  /** The key prefix, not yet percent-encoded. */
   readonly prefix: string;
-  /** The cursor of the page to begin with. */
+  /** The cursor to resume from; undefined to start at the first page. */
   readonly from: string | undefined;
   readonly onRefused: (key: Uint8Array, reason: string) => void;
-  /** Resolves once the part is written. Throws `StoreError` for a part that the output can't represent. */
+  /** Writes a part to the output. Throws `StoreError` if the output format cannot represent the part. */
   readonly write: (part: ExportedPart) => Promise<void>;
 }
 
 export interface ExportResult {
   readonly keys: number;
-  /** There may be keys that this user may not read. */
+  /** Whether keys may be missing because the user lacks permission to read them. */
   readonly isPartial: boolean;
-  /** Keys were migrating into key groups, and some may be missing. */
+  /** Whether keys were migrating into key groups during the export, in which case some may be missing. */
   readonly wereMoving: boolean;
-  /** The cursor to resume from; some keys of its page may already be written. Undefined at the end. */
+  /** The cursor to resume from; undefined if the export is complete. Some keys of that page may already have been written. */
   readonly next: string | undefined;
   readonly failure?: CommandFailure;
 }
@@ -88,18 +88,18 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
 
 async function areKeysMoving(client: RetryingClient): Promise<boolean> {
   const { status, body } = await client.send({ method: 'GET', path: '/cluster' });
-  // Some users may read keys, but not the settings.
+  // A user with permission to read keys may lack permission to read the cluster settings.
   const page = status === 200 ? parseReply(body, clusterSettingsSchema) : undefined;
   return page !== undefined && page.groups_taking_in.length > 0;
 }
 
 export interface NamesPage {
   readonly names: readonly Uint8Array[];
-  /** The cursor of the next page; null at the end. */
+  /** The cursor of the next page; null on the last page. */
   readonly next: string | null;
 }
 
-/** The names of all keys, page by page. */
+/** Fetches one page of key names, starting at `cursor`. */
 export async function namesFrom(client: RetryingClient, cursor: string): Promise<NamesPage> {
   const page = await keysFrom(client, '', cursor);
   return { names: page.keys.map((fields) => keyOfFields(fields)), next: page.cursor };
@@ -116,12 +116,12 @@ async function keysFrom(client: RetryingClient, prefix: string, cursor: string):
   return page;
 }
 
-/** A large collection that changed this many times while it was read is left out. */
+/** Maximum attempts to read a large collection. If it changes during every attempt, it is skipped. */
 const triesMax = 5;
 
 /**
- * Writes the line of a key, or the lines of a large collection; false if the key has disappeared since its page was read. If the key
- * changes between two parts, this starts again with the new version, whose lines replace the earlier ones in an import.
+ * Exports a key as one line, or a large collection as several. Returns false if the key no longer exists. If a collection changes between
+ * two parts, its export restarts with the new version. On import, the later lines replace the earlier ones.
  */
 async function writeKey(
   client: RetryingClient,
@@ -133,7 +133,7 @@ async function writeKey(
     for (let first = 0; ;) {
       const read = await readPart(client, key, { first, tag });
       if (read.status === 404 && first === 0) return false;
-      // The key has another version now, or none.
+      // The key was modified or deleted after the previous part was read.
       if (first > 0 && read.status !== 206) break;
       if (read.status !== 200 && read.status !== 206)
         throw new KeyRefused(describeRefusal(read.status, read.body));
@@ -145,10 +145,10 @@ async function writeKey(
       tag = read.headers.etag;
     }
   }
-  throw new KeyRefused('it changes too quickly to be read in parts');
+  throw new KeyRefused('the collection kept changing while it was being read in parts');
 }
 
-/** The whole value, or a part of a large collection. */
+/** Reads the whole value, or the part of a large collection that starts at element `first`. */
 async function readPart(
   client: RetryingClient,
   key: Uint8Array,
@@ -158,7 +158,7 @@ async function readPart(
   const read = (type: string): Promise<Answer> =>
     client.send({ method: 'GET', path: keyPath(key), headers: { accept: type, ...headers } });
   const shown = await read(accept);
-  // Siblings go into one line, with the metadata that replicas need to merge them.
+  // Status 300 means that the key has siblings. They are exported as one line, with the metadata that replicas need to merge them.
   return shown.status === 300 ? await read(siblingsType) : shown;
 }
 

@@ -60,7 +60,7 @@ test('newer values and deletes are kept without --overwrite', async (t) => {
   const text = ['a', 'b'].map((key) => `{"key":"${key}","value":"old","version":"5-0-n9.x"}\n`).join('');
   const { counts } = await importText(harness, text);
   assert.deepEqual(counts, { written: 0, newer: 1, deleted: 1, expired: 0, refused: 0 });
-  assert.match(countsText(counts), /^1 key was deleted in the cluster since, .*--overwrite/m);
+  assert.match(countsText(counts), /^1 key was not restored because of a later delete.*--overwrite/m);
   assert.equal(await valueOf(harness, 'a'), 'newer');
   assert.equal((await importText(harness, text, { overwrites: true })).counts.written, 2);
   assert.deepEqual([await valueOf(harness, 'a'), await valueOf(harness, 'b')], ['old', 'old']);
@@ -91,10 +91,10 @@ test('invalid lines are reported and the rest is written; if nearly all are inva
   const { counts, next } = await importText(harness, lines.join('\n'));
   assert.deepEqual(counts, { written: 2, newer: 0, deleted: 0, expired: 0, refused: 2 });
   assert.equal(next, undefined);
-  assert.deepEqual(faults.toSorted()[0], 'Line 2: it is not JSON');
+  assert.deepEqual(faults.toSorted()[0], 'Line 2: invalid JSON');
   assert.match(faults.toSorted()[1] ?? '', /^Line 3: .*10/);
   const csv = await importText(harness, 'key,value\n'.repeat(1_000));
-  assert.match(csv.failure?.message ?? '', /^20 entries cannot be imported; the rest was not tried/);
+  assert.match(csv.failure?.message ?? '', /^20 entries cannot be imported; the rest were not attempted/);
 });
 
 test('all elements of a collection are imported except oversized ones, in one part or several', async (t) => {
@@ -105,7 +105,7 @@ test('all elements of a collection are imported except oversized ones, in one pa
     read: () => ({ key: Buffer.from('l'), ...encodeCollection(new List(part), Infinity), first }),
   });
   using client = new RetryingClient({ host: '127.0.0.1', port: harness.port });
-  const missing = /^Part \d: 1 of its elements is missing: .*600000 bytes/;
+  const missing = /^Part \d: 1 element was skipped: .*600000 bytes/;
   for (const parts of [[partOf(0, items)], items.map((item, index) => partOf(index, [item]))]) {
     faults.length = 0;
     const entries = Readable.from(parts) as AsyncIterable<ImportEntry>;
@@ -132,7 +132,7 @@ test('all lines before an unreadable position are written, and the position to r
   const text = `{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n{"key":"c","value":"${'x'.repeat(10_000)}"}`;
   const { counts, next, failure } = await importText(harness, text);
   assert.deepEqual([counts.written, next], [2, 3]);
-  assert.match(failure?.message ?? '', /^Line 3 is longer than/);
+  assert.match(failure?.message ?? '', /^Line 3 exceeds the maximum length/);
   assert.deepEqual([await valueOf(harness, 'a'), await valueOf(harness, 'b')], ['1', '2']);
 });
 

@@ -1,4 +1,4 @@
-/** Writes the keys of a file, several at once. An entry that can't be written is reported and skipped. */
+/** Imports the entries of a file, several at a time. An entry that cannot be written is reported and skipped. */
 
 import { StoreError } from '../core/errors.ts';
 import { tokenOf } from '../core/ring/token.ts';
@@ -23,27 +23,27 @@ import type { WrittenLine } from './written-lines.ts';
 const batchEntriesMax = 1_000;
 const batchBytesMax = 16 * 1024 * 1024;
 /**
- * How many collections to remember in `#begun`. An export interleaves a collection's parts only with the keys of one page, at most
- * 1,000.
+ * Maximum number of collections in `#begun`. It is sufficient because an export interleaves a collection's parts only with keys from the
+ * same page, and a page has at most 1,000 keys.
  */
 const begunMax = 10_000;
 
 /** A key, a part of a large collection, or a command. */
 export interface ImportEntry {
-  /** The number of the entry, from 1 on. An import can resume at any entry. */
+  /** The number of the entry, starting at 1. An import can resume at any entry. */
   readonly number: number;
   readonly bytes: number;
   /** The name of the entry in messages, such as `Line 7`. */
   readonly name: () => string;
-  /** Throws `StoreError` for an entry that can't be written. */
+  /** Parses the entry. Throws `StoreError` if it is invalid or unsupported. */
   readonly read: () => KeyVersion | Call;
 }
 
-/** An entry that is not the write of a version, such as a Redis command. */
+/** An entry that is executed instead of being written as a value, such as a Redis command. */
 export interface Call {
-  /** Entries with the same key run one after the other; entries without a key run alone. */
+  /** Entries with the same key run in order. An entry without a key never runs concurrently with another entry. */
   readonly key: Uint8Array | undefined;
-  /** Throws `KeyRefused`. */
+  /** Executes the entry. Throws `KeyRefused` if the cluster rejects it. */
   readonly run: () => Promise<void>;
 }
 
@@ -51,22 +51,25 @@ export interface ImportOptions {
   readonly entries: AsyncIterable<ImportEntry>;
   readonly client: RetryingClient;
   readonly task: LongTask;
-  /** The number of the entry to begin with. */
+  /** The number of the first entry to import. */
   readonly from: number;
-  /** The import continues after any number of refusals. */
+  /** Whether to continue no matter how many entries are rejected. */
   readonly skips?: boolean;
-  /** The entries come from another kind of store, and many may be unsupported. Only refusals by the cluster abort the import. */
+  /**
+   * Whether the entries come from another database, such as Redis. If so, unsupported entries are expected, and only rejections by the
+   * cluster count towards aborting the import.
+   */
   readonly areForeign?: boolean;
   /** Whether imported values overwrite newer values in the cluster. */
   readonly overwrites: boolean;
-  /** The part of the file that was read, from 0 to 1. */
+  /** Returns the fraction of the file that has been read, from 0 to 1. */
   readonly share: () => number;
   readonly onFault: (name: string, reason: string) => void;
 }
 
 export interface ImportResult {
   readonly counts: Readonly<Record<Written | 'refused', number>>;
-  /** The entry to resume from; undefined at the end. */
+  /** The number of the entry to resume from; undefined if the import is complete. */
   readonly next: number | undefined;
   readonly failure?: CommandFailure;
 }
@@ -79,7 +82,7 @@ export async function importKeys(options: ImportOptions): Promise<ImportResult> 
     failures.push(error);
   };
   await addEntries(run, options).catch(note);
-  // Entries before an unreadable position are still written.
+  // If reading the input failed, the entries read so far are still written.
   await run.flush().catch(note);
   const [failure] = failures;
   if (failure !== undefined) return { counts: run.counts, next: run.next, failure };
@@ -94,7 +97,7 @@ async function addEntries(run: ImportRun, { entries, from, task }: ImportOptions
   }
 }
 
-/** The lines of an export, or of any file with such lines. */
+/** Converts JSON lines in the export format to import entries. */
 export async function* entriesOfLines(lines: AsyncIterable<WrittenLine>): AsyncGenerator<ImportEntry> {
   for await (const { number, bytes } of lines) {
     yield { number, bytes: bytes.length, name: () => `Line ${number}`, read: () => keyOfLine(bytes) };
@@ -108,18 +111,18 @@ interface ReadEntry extends Pick<ImportEntry, 'number' | 'name'> {
 
 class ImportRun {
   readonly counts: Record<Written | 'refused', number> = { ...noneWritten, refused: 0 };
-  /** All entries before this one are done. */
+  /** The number of the entry to resume from. All earlier entries have been processed. */
   next: number;
   readonly #options: ImportOptions;
   #batch: ReadEntry[] = [];
   #batchBytes = 0;
-  /** Refusals that may have a common cause. */
+  /** The number of rejected entries that count towards aborting the import. */
   #unexpected = 0;
   #keysOfBatch = new Set<number>();
-  /** Collections whose first part was written, and that may have further parts. */
+  /** Key hashes of the collections whose first part has been written and that may have more parts. */
   readonly #begun = new LastNumbers(begunMax);
 
-  /** The number of elements, by collection, that were too large for the cluster. */
+  /** For each collection, by key hash, the number of elements that were skipped as too large. */
   readonly #missing = new Map<number, number>();
 
   constructor(options: ImportOptions) {
@@ -130,7 +133,7 @@ class ImportRun {
   async add(entry: ImportEntry): Promise<void> {
     const { number, bytes, name } = entry;
     const write = this.#read(entry);
-    // Entries of one key are written one after the other.
+    // Entries for the same key must be written in order, so they go into separate batches.
     const key = write instanceof StoreError ? undefined : write.key && numberOf(write.key);
     const isAlone = !(write instanceof StoreError) && key === undefined;
     const isFull = this.#batch.length >= batchEntriesMax || this.#batchBytes + bytes > batchBytesMax;
@@ -190,7 +193,7 @@ class ImportRun {
     const written = await this.#writeVersion(write, name);
     if (first > 0) {
       if (written !== 'newer' || !this.#begun.has(name)) return;
-      // The later parts of this key will also lose to the newer version; report that only once.
+      // The cluster has a newer version, so it will also reject the remaining parts. Report the conflict only once.
       this.#begun.delete(name);
       throw new KeyRefused(changedMeanwhile);
     }
@@ -199,7 +202,10 @@ class ImportRun {
     else this.#begun.delete(name);
   }
 
-  /** Appends a part after the stored elements. Its index is reduced by the number of elements that were skipped as too large. */
+  /**
+   * Writes a value or a part of a collection. A part's start index is reduced by the number of earlier elements that were skipped as too
+   * large.
+   */
   async #writeVersion(write: KeyVersion, name: number): Promise<Written> {
     const { first = 0 } = write;
     if (first === 0) this.#missing.delete(name);

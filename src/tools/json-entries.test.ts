@@ -50,6 +50,6 @@ test('an entry is numbered by its first line, and a line that is not JSON by its
   ]);
   await assert.rejects(
     entriesOf(`{\n${'"a": 1,\n'.repeat(200)}`),
-    /The entry that begins in line 1 has no end/,
+    /The entry that starts on line 1 is too large or has no closing brace/,
   );
 });

@@ -1,6 +1,6 @@
 /**
- * Splits input into JSON objects. Besides JSON Lines it accepts what formatters and database exports produce: objects over several
- * lines, in an array, separated by commas.
+ * Splits input into JSON objects. Besides JSON Lines, it accepts the typical output of formatters and database exports: objects that span
+ * several lines, are enclosed in an array, or are separated by commas.
  */
 
 import { CommandFailure } from '../program/command-failure.ts';
@@ -12,7 +12,7 @@ const openObject = /^\s*\{\s*$/;
 const lastComma = /,\s*$/;
 const firstBracket = /^\s*\[\s*(?=\{)/;
 const lastBracket = /(?<=\})\s*\]\s*$/;
-/** Longer lines are not checked for being a lone bracket with whitespace around it. */
+/** Maximum length of a line that is checked for consisting of only a bracket and whitespace. */
 const bracketBytesMax = 256;
 
 interface OpenEntry {
@@ -23,7 +23,7 @@ interface OpenEntry {
   length: number;
 }
 
-/** Each entry has the number of its first line. Throws `CommandFailure` for an entry over the limit. */
+/** Yields each object with the number of its first line. Throws `CommandFailure` if a multi-line object exceeds `entryBytesMax`. */
 export async function* jsonEntries(
   lines: AsyncIterable<WrittenLine>,
   entryBytesMax: number,
@@ -35,9 +35,11 @@ export async function* jsonEntries(
       open.parts.push(bytes, lineFeed);
       open.length += bytes.length + 1;
       if (open.length > entryBytesMax) {
-        throw new CommandFailure(`The entry that begins in line ${open.number} has no end.`);
+        throw new CommandFailure(
+          `The entry that starts on line ${open.number} is too large or has no closing brace.`,
+        );
       }
-      // A formatter closes an object at the indentation at which it opened it.
+      // Formatters indent an object's closing brace to match its opening brace.
       if (text.replace(lastComma, '').trimEnd() !== open.end) continue;
       yield { number: open.number, bytes: withoutComma(Buffer.concat(open.parts)) };
       open = undefined;
@@ -59,8 +61,8 @@ function withoutComma(bytes: Buffer): Buffer {
 }
 
 /**
- * Removes a bracket of the enclosing array from the line of an entry. An array on a single line is left as it is, and the parser
- * reports it.
+ * Strips the enclosing array's opening or closing bracket from an entry's line. If the whole array is on one line, it is left unchanged,
+ * and the parser rejects it.
  */
 function withoutBracket(bytes: Buffer): Buffer {
   const start = bytes.subarray(0, bracketBytesMax).toString('latin1');

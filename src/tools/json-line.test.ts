@@ -74,18 +74,18 @@ test('whatever is exported is imported as the same value of the same type', () =
 
 test('an invalid line is refused with the reason', () => {
   const table: readonly (readonly [string, RegExp])[] = [
-    ['key,value', /^it is not JSON$/],
-    ['["a"]', /^it is an array: give each entry a line of its own/],
+    ['key,value', /^invalid JSON$/],
+    ['["a"]', /^expected a JSON object, not an array: put each entry on its own line/],
     ['{"value":"x"}', /^missing key$/],
-    ['{"key":"a"}', /^it needs one of value, value_base64, hash/],
-    ['{"key":"a","value":"x","list":["x"]}', /^it needs one of/],
-    ['{"key":"a","value":{"b":1}}', /^value must be text; JSON goes into it as text, too$/],
-    ['{"key":"a","value":"x","ttl":5}', /^the field "ttl" is unknown; allowed are key, /],
-    ['{"key":"a","Key":"b","value":"x"}', /^key is given twice$/],
+    ['{"key":"a"}', /^the entry must have exactly one of value, value_base64, hash/],
+    ['{"key":"a","value":"x","list":["x"]}', /^the entry must have exactly one of/],
+    ['{"key":"a","value":{"b":1}}', /^value must be a string; to store JSON, encode it as a string$/],
+    ['{"key":"a","value":"x","ttl":5}', /^unknown field "ttl"; the valid fields are key, /],
+    ['{"key":"a","Key":"b","value":"x"}', /^duplicate field key$/],
     ['{"key":"a","value_base64":"?"}', /^value_base64 is not base64/],
-    ['{"key":"a","value":"\\ud800"}', /^value holds half a surrogate pair/],
-    ['{"key":"a","value":"x","version":"7"}', /^version is not a valid version$/],
-    ['{"key":"a","value":"x","version":"1-0-a, 2-0-a"}', /^version is not a valid version$/],
+    ['{"key":"a","value":"\\ud800"}', /^value contains an unpaired surrogate/],
+    ['{"key":"a","value":"x","version":"7"}', /^version must be a single version id/],
+    ['{"key":"a","value":"x","version":"1-0-a, 2-0-a"}', /^version must be a single version id/],
     [
       '{"key":"a","value":"x","content_type":"text/plain; name=\u20ac"}',
       /^content_type must be printable ASCII$/,
@@ -97,7 +97,7 @@ test('an invalid line is refused with the reason', () => {
     ['{"key":"a","stream":{"entries":[["1",["a"]]]}}', /^stream is empty, or not/],
   ];
   for (const [line, message] of table) assert.throws(() => keyOfLine(Buffer.from(line)), { message }, line);
-  assert.throws(() => keyOfLine(Buffer.from('{"key":"ä"}', 'latin1')), { message: /^it is not in UTF-8/ });
+  assert.throws(() => keyOfLine(Buffer.from('{"key":"ä"}', 'latin1')), { message: /^invalid UTF-8/ });
   const expiring = (text: string): unknown =>
     keyOfLine(bytes(`{"key":"a","value":"x","expires_at_ms":${text}}`)).expiresAtMs;
   assert.deepEqual([expiring('"5"'), expiring('9e15'), expiring('null')], [5, 2 ** 48 - 1, 0]);

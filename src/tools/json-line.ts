@@ -1,11 +1,11 @@
 /**
- * A key as one line of JSON, in exports:
+ * The export format, in which each key is one line of JSON:
  *
  *   {"key":"cart/1","value":"…","content_type":"text/plain","expires_at_ms":1797728459726,"version":"1797…-0-n1.epg154"}
  *
- * A key or value that is not text is in `key_base64` or `value_base64`. Collections of Redis clients are `hash`, `set`,
- * `sorted_set`, `list` or `stream`, in the JSON that HTTP shows, and become the same type again. A large collection has several
- * lines: `first` says how many of its elements came before.
+ * A key or value that is not text is in `key_base64` or `value_base64`. A Redis collection is in the field `hash`, `set`, `sorted_set`,
+ * `list` or `stream`, in the same JSON form as in the HTTP API, and keeps its type on import. A large collection spans several lines:
+ * `first` is the number of elements on its earlier lines.
  *
  * A hash whose fields expire has `field_expires_at_ms`. If all of its fields expire, `last_field_expires_at_ms` says when the last
  * field expires.
@@ -63,7 +63,9 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
   const text = (name: string): string | undefined => {
     const value = fields.get(name);
     if (value === undefined || typeof value === 'string') return value;
-    throw invalid(`${name} must be text${name === 'value' ? '; JSON goes into it as text, too' : ''}`);
+    throw invalid(
+      `${name} must be a string${name === 'value' ? '; to store JSON, encode it as a string' : ''}`,
+    );
   };
   const [keyText, keyBase64] = [text('key'), text('key_base64')];
   const key = keyOfFields({
@@ -73,7 +75,7 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
   const versionText = text('version');
   const [dot, ...others] = dotsOfEntityTags(versionText ?? '') ?? [];
   if (versionText !== undefined && (dot === undefined || others.length > 0))
-    throw invalid('version is not a valid version');
+    throw invalid('version must be a single version id (ETag)');
   const version = dot && formatDot(dot);
   const first = fields.get('first') ?? 0;
   if (typeof first !== 'number' || !Number.isSafeInteger(first) || first < 0)
@@ -87,8 +89,8 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
 }
 
 /**
- * Parses an expiry time, also from a string, because spreadsheets and databases quote large numbers. Redis allows later times than
- * this store can hold; they are clamped to `wallMsMax`.
+ * Parses an expiry time. Strings are accepted, because spreadsheets and databases quote large numbers. Redis allows later times than this
+ * store can represent, so the result is clamped to `wallMsMax`.
  */
 function expiryOf(value: unknown, name: string): number {
   const number = typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : (value ?? 0);
@@ -104,23 +106,24 @@ function contentOf(
   const given = ['value', 'value_base64', ...Object.keys(kinds)].filter((name) => fields.has(name));
   const [name] = given;
   if (name === undefined || given.length > 1) {
-    throw invalid(`it needs one of value, value_base64, ${Object.keys(kinds).join(', ')}`);
+    throw invalid(`the entry must have exactly one of value, value_base64, ${Object.keys(kinds).join(', ')}`);
   }
   const expiries = fields.get('field_expires_at_ms') ?? undefined;
-  if (expiries !== undefined && name !== 'hash') throw invalid('field_expires_at_ms is for a hash');
+  if (expiries !== undefined && name !== 'hash')
+    throw invalid('field_expires_at_ms is only valid for a hash');
   const contentType = text('content_type') ?? '';
-  // The content type must fit into an HTTP header.
+  // The content type must be a valid HTTP header value.
   if (!/^[ -~]*$/.test(contentType)) throw invalid('content_type must be printable ASCII');
   if (name === 'value_base64') return { value: decodeBase64(text(name) ?? '', name), contentType };
   if (name === 'value') {
     const value = text(name) ?? '';
     if (value.isWellFormed()) return { value: Buffer.from(value), contentType };
-    throw invalid('value holds half a surrogate pair; use value_base64');
+    throw invalid('value contains an unpaired surrogate; use value_base64');
   }
   const collection = collectionIn(kinds[name as keyof typeof kinds], fields.get(name));
   if (collection === undefined) throw invalid(`${name} is empty, or not in the JSON form of the HTTP API`);
   if (collection.kind === 'hash' && expiries !== undefined) setExpiries(collection, expiries);
-  // The cluster checks the length itself.
+  // No size limit here, because the cluster enforces its own.
   return encodeCollection(collection, Infinity);
 }
 
@@ -130,12 +133,14 @@ function setExpiries(hash: Hash, json: unknown): void {
   for (const [shown, atMs] of Object.entries(json)) {
     const name = binaryOf(shown);
     if (name === undefined || !hash.has(name))
-      throw invalid(`field_expires_at_ms names ${JSON.stringify(shown.slice(0, 64))}, which the hash lacks`);
+      throw invalid(
+        `field_expires_at_ms refers to ${JSON.stringify(shown.slice(0, 64))}, which is not in the hash`,
+      );
     hash.expireAt(name, expiryOf(atMs, 'each value of field_expires_at_ms'));
   }
 }
 
-/** Field names may come in any case, as some programs write them. */
+/** Parses a line into its fields. Field names are case-insensitive, because some programs change their case. */
 function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
   let text: string;
   let value: unknown;
@@ -145,27 +150,25 @@ function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
   } catch (cause) {
     // Any error other than a `SyntaxError` comes from the UTF-8 decoder.
     const isText = cause instanceof SyntaxError;
-    throw new StoreError(
-      'BAD_REQUEST',
-      isText ? 'it is not JSON' : 'it is not in UTF-8: save the file as UTF-8',
-      {
-        cause,
-      },
-    );
+    throw new StoreError('BAD_REQUEST', isText ? 'invalid JSON' : 'invalid UTF-8: save the file as UTF-8', {
+      cause,
+    });
   }
   if (Array.isArray(value)) {
-    throw invalid('it is an array: give each entry a line of its own, as jq -c ".[]" does');
+    throw invalid(
+      'expected a JSON object, not an array: put each entry on its own line, for example with jq -c ".[]"',
+    );
   }
-  if (typeof value !== 'object' || value === null) throw invalid('it is not a JSON object');
+  if (typeof value !== 'object' || value === null) throw invalid('expected a JSON object');
   const fields = new Map<string, unknown>();
   for (const [name, content] of Object.entries(value)) {
     const known = name.toLowerCase();
     if (!fieldNames.includes(known)) {
       throw invalid(
-        `the field ${JSON.stringify(name.slice(0, 64))} is unknown; allowed are ${fieldNames.join(', ')}`,
+        `unknown field ${JSON.stringify(name.slice(0, 64))}; the valid fields are ${fieldNames.join(', ')}`,
       );
     }
-    if (fields.has(known)) throw invalid(`${known} is given twice`);
+    if (fields.has(known)) throw invalid(`duplicate field ${known}`);
     const isHash =
       known === 'hash' && typeof content === 'object' && content !== null && !Array.isArray(content);
     fields.set(known, isHash ? hashInOrder(text) : content);
@@ -174,8 +177,8 @@ function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
 }
 
 /**
- * The fields of a hash in their written order. `JSON.parse` moves names that look like numbers to the front, so every name is
- * prefixed with `~` before parsing.
+ * Returns the fields of a hash in the order in which they appear in the line. `JSON.parse` moves numeric names to the front, so every name
+ * is prefixed with `~` before parsing.
  */
 function hashInOrder(json: string): ReadonlyMap<string, unknown> {
   let marked = '';
@@ -199,7 +202,10 @@ function field(name: string, value: string | number): string {
   return `${JSON.stringify(name)}:${JSON.stringify(value)}`;
 }
 
-/** Text with many control characters is shorter in base64, which also limits the length of a line. */
+/**
+ * Encodes a value as text if possible, otherwise as base64. Text with many control characters also uses base64, which is shorter than the
+ * escapes and bounds the line length.
+ */
 function valueField(value: Uint8Array): string {
   try {
     const json = JSON.stringify(utf8.decode(value));
@@ -215,7 +221,7 @@ function collectionField(collection: Collection): string {
   return `${JSON.stringify(name)}:${jsonOf(collection)}`;
 }
 
-/** The inverse of `jsonOf`, with a hash as `hashInOrder` gives it; undefined for anything else. */
+/** The inverse of `jsonOf`. A hash must be the map that `hashInOrder` returns. Returns undefined for an empty or malformed collection. */
 function collectionIn(kind: CollectionKind, json: unknown): Collection | undefined {
   if (kind === 'stream') return streamOfJson(json);
   if (!(kind === 'hash' ? json instanceof Map : Array.isArray(json))) return undefined;
@@ -226,7 +232,7 @@ function collectionIn(kind: CollectionKind, json: unknown): Collection | undefin
   return kind === 'hash' && collection.size < elements.length ? undefined : collection;
 }
 
-/** The elements of collections in JSON. */
+/** For each collection type, the function that parses one element from JSON. */
 const elementsIn: Readonly<
   Record<Exclude<CollectionKind, 'stream'>, (json: unknown) => Element | undefined>
 > = {

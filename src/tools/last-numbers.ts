@@ -1,4 +1,4 @@
-/** A set that forgets its oldest numbers, so that it does not grow with the data. */
+/** A set of at most `max` numbers. When it is full, it evicts the least recently added number. */
 export class LastNumbers {
   readonly #max: number;
   readonly #numbers = new Set<number>();

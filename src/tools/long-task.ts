@@ -9,16 +9,16 @@ const showInTerminalEveryMs = 200;
 const barCells = 20;
 
 export class LongTask {
-  /** Set by Ctrl+C. The task then finishes the work in flight. */
+  /** Whether Ctrl+C was pressed. The task then finishes the work in flight and stops. */
   isInterrupted = false;
   #shownAtMs = performance.now();
   #shown = '';
   /** The progress and the time at the start of the current phase, used to estimate the remaining time. */
   #begun = { share: 0, atMs: performance.now() };
 
-  /** Prints a progress line at a limited rate. `share` is the part that is done, from 0 to 1. */
+  /** Prints a rate-limited progress line. `share` is the completed fraction, from 0 to 1. */
   progress(share: number, text: () => string): void {
-    // Another part of the task has begun.
+    // Progress went backwards, so a new phase has begun.
     if (share < this.#begun.share) this.#begun = { share, atMs: performance.now() };
     this.show(() => {
       const perShare = (performance.now() - this.#begun.atMs) / (share - this.#begun.share);
@@ -26,7 +26,7 @@ export class LongTask {
     });
   }
 
-  /** Prints a progress line at a limited rate, unless it is unchanged. */
+  /** Prints a rate-limited progress line, unless the text is unchanged. */
   show(text: () => string): void {
     const everyMs = process.stderr.isTTY ? showInTerminalEveryMs : showEveryMs;
     if (performance.now() - this.#shownAtMs < everyMs) return;
@@ -43,7 +43,7 @@ function barOf(share: number): string {
   return `${'█'.repeat(done)}${'░'.repeat(barCells - done)} `;
 }
 
-/** The estimated time left; empty if too little is done for an estimate. */
+/** Formats the estimated time remaining; empty if there is no estimate yet. */
 function timeText(leftMs: number): string {
   if (!Number.isFinite(leftMs) || leftMs <= 0) return '';
   const seconds = Math.ceil(leftMs / 1000);
@@ -53,7 +53,7 @@ function timeText(leftMs: number): string {
 /** Options left out of the resume command: `--from` gets a new value, and `--user` may hold a password. */
 const notRepeated = /^--(?:from|user)(?:=|$)/;
 
-/** The current command line, changed to resume at `place`. */
+/** Returns the "Resume with:" message: the current command line with `--from` set to `place`. */
 export function commandFrom(place: string, words: readonly string[] = process.argv.slice(2)): string {
   const kept = words.filter((word, at) => {
     const before = words[at - 1] ?? '';
@@ -62,7 +62,7 @@ export function commandFrom(place: string, words: readonly string[] = process.ar
   return `Resume with: ${printedCommand(...kept, '--from', place)}`;
 }
 
-/** Throws `CommandFailure` for a task that has not finished, with the command that resumes it. */
+/** Throws `CommandFailure` if the task has not finished. The message includes the command that resumes the task. */
 export function failUnlessDone({
   next,
   failure,

@@ -2,7 +2,7 @@
 
 import { keyNameOf } from '../frontends/values/json-key.ts';
 
-/** Maximum number of refused keys to print. */
+/** Maximum number of rejected keys to print. */
 const namedMax = 1_000;
 
 export class RefusedKeys {

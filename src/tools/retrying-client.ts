@@ -1,6 +1,6 @@
 /**
- * Sends many requests to one node, and retries each request that finds the node busy, restarting or without a quorum. So every
- * request must be safe to repeat.
+ * An HTTP client for bulk requests to one node. It retries a request if the node is busy, is restarting or has no quorum, so every request
+ * must be idempotent.
  */
 
 import type { Agent } from 'node:http';
@@ -23,10 +23,10 @@ const giveUpAfterMsDefault = 60_000;
 
 /** Maximum requests in flight: enough to share fsyncs, and few enough to leave capacity for other clients. */
 const requestsAtOnce = 128;
-/** Each HTTP request needs a connection; further requests wait for one. */
+/** Maximum open connections. Each request in flight needs its own, so additional requests wait for a free connection. */
 const connectionsMax = 64;
 
-/** The cluster can't write or read this key, though it serves other keys. */
+/** The cluster cannot read or write this key, although it serves other keys. */
 export class KeyRefused extends CommandFailure {}
 
 /** The key was unavailable until the retry timeout expired. */
@@ -46,8 +46,8 @@ export class RetryingClient implements Disposable {
   }
 
   /**
-   * Returns the first reply with a status below 500. When the retry timeout expires, throws `KeyRefused` if the node is ready for
-   * other requests, or else `CommandFailure`.
+   * Retries until it gets a reply with a status below 500, and returns that reply. When the retry timeout expires, throws `KeyUnavailable`
+   * if the node is ready to serve other requests, and `CommandFailure` otherwise.
    */
   async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<Answer> {
     const endMs = performance.now() + this.#giveUpAfterMs;
@@ -57,7 +57,7 @@ export class RetryingClient implements Disposable {
         timeoutMs: requestTimeoutMs,
         agent: this.#agent,
       });
-      // A 403 refuses only this request; the user may have the right to make other requests.
+      // A 403 is not an authentication failure: the user may still have permission for other requests.
       if (reply.kind === 'answered' && reply.status !== 403) checkLogin(this.#address, reply);
       if (reply.kind === 'answered' && reply.status < 500) return reply;
       if (performance.now() + pauseMs > endMs) {
@@ -80,12 +80,12 @@ export class RetryingClient implements Disposable {
 
   #describe(reply: NodeReply): string {
     const where = formatAddress(this.#address);
-    if (reply.kind !== 'answered') return `${where} does not answer: ${reply.message}`;
+    if (reply.kind !== 'answered') return `${where} is not responding: ${reply.message}`;
     return `${where}: ${describeRefusal(reply.status, reply.body)}`;
   }
 }
 
-/** Calls `work` for all items, a limited number at once. After a failure no further call starts. */
+/** Calls `work` for each item, with limited concurrency. After a failure, no more calls are started. */
 export async function forEachAtOnce<Item>(
   items: readonly Item[],
   work: (item: Item) => Promise<void>,

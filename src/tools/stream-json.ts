@@ -13,13 +13,13 @@ const base64Prefix = 'base64:';
 const text = z.string().transform((given, context) => {
   const binary = binaryOf(given);
   if (binary !== undefined) return binary;
-  context.addIssue('no text');
+  context.addIssue('expected a well-formed string');
   return z.NEVER;
 });
 const id = z.string().transform((given, context) => {
   const found = idIn(given);
   if (found !== undefined) return found;
-  context.addIssue('no id');
+  context.addIssue('expected a stream id');
   return z.NEVER;
 });
 const count = z.int().nonnegative();
@@ -64,7 +64,7 @@ const stream = z
       }),
   );
 
-/** Undefined for anything that is not a stream. */
+/** Parses a stream; undefined if `json` is not a valid stream. */
 export function streamOfJson(json: unknown): Stream | undefined {
   return stream.safeParse(json).data;
 }

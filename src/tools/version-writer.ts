@@ -1,6 +1,6 @@
 /**
- * Writes keys that come from a backup or an export, by ordinary requests. Each keeps its version or gets a later
- * one, and loses against any newer version in the cluster.
+ * Writes keys from a backup or an export, using ordinary client requests. Each key keeps its original version id or is assigned a later
+ * one. A newer version in the cluster is not overwritten.
  */
 
 import { decodeSiblings, siblingsType } from '../core/siblings/sibling-bytes.ts';
@@ -12,25 +12,28 @@ import { describeRefusal } from '../program/api-client/reply-fields.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
 
-/** A larger collection is written in parts. */
+/** Maximum size of a collection that is written in one request. Larger collections are written in parts. */
 const importedWholeBytesMax = 512 * 1024;
 
 export interface KeyVersion {
   readonly key: Uint8Array;
-  /** Undefined for a delete. */
+  /** The value to write; undefined to delete the key. */
   readonly value: Uint8Array | undefined;
   readonly contentType?: string;
-  /** Wall milliseconds by the clock of the cluster; 0 for never. */
+  /** The expiry time in milliseconds since the Unix epoch, by the cluster's clock; 0 for no expiry. */
   readonly expiresAtMs?: number;
   /** The original version id (ETag). If it is undefined, the write replaces the stored value unconditionally. */
   readonly version?: string | undefined;
-  /** The causal context, for a key that keeps siblings; other keys reject it. With an empty context, no sibling is replaced. */
+  /** The causal context. Only keys that keep siblings accept one. An empty context adds a sibling without replacing any. */
   readonly context?: string;
-  /** The value is a part of a collection, which starts after this many elements. */
+  /** If the value is a part of a collection, the index of the part's first element. */
   readonly first?: number | undefined;
 }
 
-/** `newer`: the cluster has this version or a later one; `deleted`: it was deleted there since. */
+/**
+ * The outcome of a write. `newer`: the cluster already has this version or a later one. `deleted`: the key was deleted in the cluster after
+ * this version was written.
+ */
 export type Written = 'written' | 'newer' | 'deleted' | 'expired';
 
 export const noneWritten: Readonly<Record<Written, number>> = {
@@ -47,12 +50,12 @@ export function sumOf(counts: Readonly<Record<Written, number>>): number {
 export function countsText({ written, newer, deleted, expired }: Readonly<Record<Written, number>>): string {
   const text = `${written} keys written; ${newer} had this version or a newer one, ${expired} have expired`;
   if (deleted === 0) return text;
-  return `${text}\n${deleted === 1 ? '1 key was' : `${deleted} keys were`} deleted in the cluster since, and not restored: use --overwrite to restore deleted keys`;
+  return `${text}\n${deleted === 1 ? '1 key was' : `${deleted} keys were`} not restored because of a later delete in the cluster: use --overwrite to restore deleted keys`;
 }
 
 /**
- * Writes a version; a large collection is appended part by part. Throws `KeyRefused`, or another `CommandFailure` when there is no
- * answer.
+ * Writes a version; a large collection is appended in parts. Throws `KeyRefused` if the cluster rejects the key, or another
+ * `CommandFailure` if the node is unavailable.
  */
 export async function writeVersion(client: RetryingClient, write: KeyVersion): Promise<Written> {
   const { value, contentType = '', first = 0 } = write;
@@ -72,7 +75,7 @@ export class ElementsMissing extends KeyRefused {
   readonly count: number;
 
   constructor(count: number, reason: string) {
-    super(`${count === 1 ? '1 of its elements is' : `${count} of its elements are`} missing: ${reason}`);
+    super(`${count === 1 ? '1 element was' : `${count} elements were`} skipped: ${reason}`);
     this.count = count;
   }
 }
@@ -98,7 +101,8 @@ export async function writeParts(
     }
     if (next === 'expired') return next;
     if (next === 'there') continue;
-    // An import that was interrupted has left the first parts.
+    // `newer` is expected for the first parts when an interrupted import is resumed. After a part has been written, it means that a client
+    // modified the key.
     if (next === 'newer' && written === 'written') throw new KeyRefused(changedMeanwhile);
     written = next === 'written' ? next : (written ?? next);
   }
@@ -110,7 +114,7 @@ export async function writeParts(
 export const changedMeanwhile =
   'a client modified this collection during the import, so its remaining elements were skipped: import it again with --overwrite';
 
-/** `there`: the key has this part already. */
+/** Appends a part to a collection. Returns `there` if the collection already contains the part. */
 async function addPart(
   client: RetryingClient,
   write: KeyVersion,
@@ -118,7 +122,7 @@ async function addPart(
 ): Promise<'written' | 'there' | 'newer'> {
   const { key, value = new Uint8Array(0), contentType = '', version } = write;
   const part = decodeCollection({ value, contentType });
-  if (part === undefined) throw new KeyRefused('a part of it is not a collection');
+  if (part === undefined) throw new KeyRefused('only a collection can be written in parts');
   const reply = await client.send({
     method: 'POST',
     path: keyPath(key),
@@ -137,8 +141,8 @@ async function addPart(
 async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Written> {
   const { key, value, contentType = '', expiresAtMs = 0, version, context } = write;
   if (version === undefined && value !== undefined && contentType === siblingsType) {
-    // Without a version id, each sibling is written separately. A key that keeps no siblings would retain only the last write, so an
-    // empty causal context is sent, which such a key rejects.
+    // Without a version id, each sibling is written separately. If the key is not configured to keep siblings, only the last write would
+    // survive. Sending an empty causal context makes the cluster reject the writes in that case.
     const siblings = decodeSiblings(value)?.siblings ?? [];
     const beside = siblings.length > 1 ? { context: '' } : {};
     const written: Written[] = [];
@@ -168,7 +172,7 @@ async function writeWhole(client: RetryingClient, write: KeyVersion): Promise<Wr
     return 'expired';
   }
   if (reply.status === 204) {
-    // Nothing was written if the key had exactly this version, or a delete found nothing.
+    // Nothing was written if the key already had this exact version, or if the key to delete did not exist.
     const { etag } = reply.headers;
     return etag === undefined || (version !== undefined && etag === `"${version}"`) ? 'newer' : 'written';
   }
@@ -180,7 +184,7 @@ function refusalOf({ status, body }: Answer): KeyRefused {
   return status === 413 ? new ValueTooLong(reason) : new KeyRefused(reason);
 }
 
-/** A delete of siblings has a value: its causal context. */
+/** Whether the write is a delete. For a key that keeps siblings, a delete is a value with a causal context but no siblings. */
 function isDelete({ value, contentType }: KeyVersion): boolean {
   return (
     value === undefined || (contentType === siblingsType && decodeSiblings(value)?.siblings.length === 0)
@@ -191,8 +195,8 @@ async function isMissing(client: RetryingClient, key: Uint8Array): Promise<boole
   return (await client.send({ method: 'HEAD', path: keyPath(key) })).status === 404;
 }
 
-/** Throws `CommandFailure` if most keys are refused, which points to a cause that is common to all keys. */
+/** Throws `CommandFailure` if many keys have been rejected and they are the majority, since that suggests a cause that affects all keys. */
 export function checkRefusals(what: string, refused: number, others: number): void {
   if (refused < programLimits.importFaultsMax || refused <= others) return;
-  throw new CommandFailure(`${refused} ${what}; the rest was not tried.`);
+  throw new CommandFailure(`${refused} ${what}; the rest were not attempted.`);
 }

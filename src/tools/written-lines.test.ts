@@ -46,7 +46,7 @@ test('a line over the limit is refused before all of it is read, and a file that
   const readAll = async (): Promise<void> => {
     for await (const _ of writtenLines(endless(), 100));
   };
-  await assert.rejects(readAll, { message: 'Line 2 is longer than 100 B, the maximum.' });
+  await assert.rejects(readAll, { message: 'Line 2 exceeds the maximum length of 100 B.' });
   assert.ok(read < 30);
   await assert.rejects(
     linesOf(gzipSync('a\n'.repeat(1_000)).subarray(0, 20)),
@@ -58,5 +58,8 @@ test('a line over the limit is refused before all of it is read, and a file that
   const readCut = async (): Promise<void> => {
     for await (const _ of await unzipped(cut()));
   };
-  await assert.rejects(readCut, (error) => error instanceof CommandFailure && /cut off/.test(error.message));
+  await assert.rejects(
+    readCut,
+    (error) => error instanceof CommandFailure && /truncated/.test(error.message),
+  );
 });

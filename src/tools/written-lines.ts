@@ -11,9 +11,9 @@ import { CommandFailure } from '../program/command-failure.ts';
 import { formatBytes } from '../program/terminal.ts';
 
 export interface WrittenLine {
-  /** The number of the line, from 1 on. */
+  /** The line number, starting at 1. */
   readonly number: number;
-  /** The line in UTF-8, without its end. */
+  /** The line in UTF-8, without the line terminator. */
   readonly bytes: Buffer;
 }
 
@@ -25,7 +25,7 @@ export type Chunks = AsyncIterable<Buffer>;
 const lineFeed = 0x0a;
 const carriageReturn = 0x0d;
 
-/** Throws `CommandFailure` for a line over the limit, as soon as the limit is exceeded, and for a broken file. */
+/** Yields the non-empty lines. Throws `CommandFailure` as soon as a line exceeds `lineBytesMax`, or if the input is corrupt. */
 export async function* writtenLines(source: Chunks, lineBytesMax: number): AsyncGenerator<WrittenLine> {
   let number = 1;
   let parts: Buffer[] = [];
@@ -40,13 +40,13 @@ export async function* writtenLines(source: Chunks, lineBytesMax: number): Async
     parts.push(part);
     length += part.length;
     if (length <= lineBytesMax) return;
-    throw new CommandFailure(`Line ${number} is longer than ${formatBytes(lineBytesMax)}, the maximum.`);
+    throw new CommandFailure(`Line ${number} exceeds the maximum length of ${formatBytes(lineBytesMax)}.`);
   };
   try {
     let isAfterReturn = false;
     for await (const chunk of asUtf8(await unzipped(source))) {
       if (chunk.length === 0) continue;
-      // A CR LF that spans two chunks ends one line.
+      // A CR LF that spans two chunks is a single line terminator.
       let from = isAfterReturn && chunk[0] === lineFeed ? 1 : 0;
       isAfterReturn = chunk.at(-1) === carriageReturn;
       for (const end of lineEnds(chunk, from)) {
@@ -83,7 +83,10 @@ function* lineEnds(chunk: Buffer, from: number): Generator<number> {
   }
 }
 
-/** Decompresses input that gzip has compressed. Reading it throws `CommandFailure` if it is truncated or corrupt. */
+/**
+ * Decompresses the input if it is in gzip format. Iterating over the result throws `CommandFailure` if the gzip data are truncated or
+ * corrupt.
+ */
 export async function unzipped(source: Chunks): Promise<Chunks> {
   const { start, all } = await peeked(source);
   if (start[0] !== 0x1f || start[1] !== 0x8b) return all;
@@ -91,13 +94,13 @@ export async function unzipped(source: Chunks): Promise<Chunks> {
   return decompressed(pipeline(Readable.from(all), createGunzip(), () => undefined));
 }
 
-/** Throws `CompressionBroken`. */
+/** Passes the chunks through, and converts zlib errors to `CompressionBroken`. */
 async function* decompressed(chunks: Chunks): AsyncGenerator<Buffer> {
   try {
     yield* chunks;
   } catch (error) {
     if (!isError(error) || !('errno' in error) || 'syscall' in error) throw error;
-    throw new CompressionBroken(`The compressed input is cut off or corrupt: ${error.message}.`, {
+    throw new CompressionBroken(`The compressed input is truncated or corrupt: ${error.message}.`, {
       cause: error,
     });
   }

@@ -135,7 +135,10 @@ test('a backup is restored into another running cluster, and overwrites nothing 
   await other.client('other0').delete(deleted);
   const folder = join(first.folder, 'backup');
   const { stdout } = await succeed(other, 'restore', folder, '--merge');
-  assert.match(stdout, /; 1 had this version or a newer one, .*\n1 key was deleted in the cluster since/);
+  assert.match(
+    stdout,
+    /; 1 had this version or a newer one, .*\n1 key was not restored because of a later delete/,
+  );
   assert.equal(await valueIn(other, kept), '1000000');
   assert.equal(await valueIn(other, deleted), undefined);
   await succeed(other, 'restore', folder, '--merge', '--overwrite');
@@ -148,7 +151,10 @@ test('a backup is restored to the stopped nodes, but overwrites their data only 
   const isLocked = await command(first, 'restore', folder, '--replace', ...dataDir);
   assert.match(isLocked.stderr, /n1 is held by process/);
   await Promise.all(first.ids.map((id) => first.stop(id)));
-  assert.match((await command(first, 'restore', folder, ...dataDir)).stderr, /has data. Add --replace/);
+  assert.match(
+    (await command(first, 'restore', folder, ...dataDir)).stderr,
+    /already contains data. Add --replace/,
+  );
   const { stderr } = await succeed(first, 'restore', folder, '--replace', ...dataDir);
   assert.equal(stderr.match(/The former data is in /g)?.length, 3);
   await first.start();
@@ -190,7 +196,7 @@ test('a backup of one node names the missing nodes, and is restored only on requ
   for (const where of [['--merge'], ['--replace', '--data-dir', join(first.folder, 'nowhere')]]) {
     const refused = await command(first, 'restore', folder, ...where);
     assert.equal(refused.code, 1);
-    assert.match(refused.stderr, /The backup has n2, without n1, n3: .* Add --partial /);
+    assert.match(refused.stderr, /The backup includes n2 but not n1, n3\. .* Add --partial /);
   }
   await succeed(other, 'restore', folder, '--merge', '--partial');
 });

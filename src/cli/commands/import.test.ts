@@ -54,7 +54,7 @@ test('a folder of append-only files is one file, whose commands may prolong the 
   assert.equal(await redis.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
   assert.equal(await redis.ask('EXISTS', 'b'), ':0\r\n');
   await rm(join(folder, 'a.aof.9.incr.aof'));
-  assert.match((await run(folder)).stderr, /lacks a\.aof\.9\.incr\.aof, which its manifest names/);
+  assert.match((await run(folder)).stderr, /does not contain a\.aof\.9\.incr\.aof, which is listed/);
 });
 
 test('the export of an empty store is imported with a remark, and a compressed input that is cut off fails', async (t) => {
@@ -63,7 +63,11 @@ test('the export of an empty store is imported with a remark, and a compressed i
   for (const [bytes, message, expected] of [
     ['', /^The input is empty\.\n$/, 0],
     ['\n', /^The input is empty\.\n$/, 0],
-    [gzipSync(snapshot(['a'], 1)).subarray(0, -12), /^The compressed input is cut off or corrupt: .*\n$/, 1],
+    [
+      gzipSync(snapshot(['a'], 1)).subarray(0, -12),
+      /^The compressed input is truncated or corrupt: .*\n$/,
+      1,
+    ],
   ] as const) {
     await writeFile(path, bytes);
     const { code, stderr } = await run(path);

@@ -1,6 +1,6 @@
 /**
- * `backup.json`, the last file of a backup: which nodes are in it, and the checksum of each file. A backup without it
- * is unfinished.
+ * The manifest `backup.json` lists the nodes in a backup and the checksum of each file. It is written last, so a backup without it is
+ * unfinished.
  *
  *   <backup>/backup.json
  *   <backup>/<node id>/log/…, snapshot/…      the store of a node, as in its data directory
@@ -23,12 +23,12 @@ import { packageVersion } from '../../program/version.ts';
 import type { LongTask } from '../long-task.ts';
 
 export const manifestName = 'backup.json';
-/** Exists while a backup is in progress, and locks other backups out of the folder. */
+/** This file exists while a backup is in progress, and locks other backups out of the folder. */
 const unfinishedName = `${manifestName}.tmp`;
 const format = 1;
 
 const fileSchema = z.object({
-  /** Relative to the folder of its node, with `/`. */
+  /** The path relative to the node's folder, with `/` as the separator. */
   path: z.string().transform(checkDiskPath),
   bytes: z.int(),
   sha256: z.string(),
@@ -38,12 +38,12 @@ const nodeSchema = z.object({ id: z.string().refine(isNodeId), files: z.array(fi
 const manifestSchema = z.object({
   format: z.number(),
   program: z.string(),
-  /** The time at which the backup began, ISO 8601: the backup includes every write acknowledged before that time. */
+  /** The start time of the backup, in ISO 8601. The backup includes every write acknowledged before that time. */
   made: z.string(),
   replicas: z.int().positive(),
-  /** Whether its nodes have every acknowledged write. Earlier versions did not record this. */
+  /** Whether the backup includes enough nodes to contain every acknowledged write. Absent in backups from earlier releases. */
   isComplete: z.boolean().optional(),
-  /** The cluster record (members and partition owners), in the newest version that any node had. */
+  /** The newest version of the cluster record (members and partition owners) that any of the nodes had. */
   record: z.looseObject({}).transform((value) => parseRecord(JSON.stringify(value))),
   nodes: z.array(nodeSchema).min(1).readonly(),
 });
@@ -58,17 +58,17 @@ export function missingIn({ record, nodes }: Pick<BackupManifest, 'record' | 'no
   return record.members.map(({ id }) => id).filter((id) => !ids.has(id));
 }
 
-/** Names the members that are not in a backup; undefined if it has all. */
+/** Returns a message that names the members missing from a backup; undefined if none is missing. */
 export function lackOf(manifest: BackupManifest): string | undefined {
   const missing = missingIn(manifest).join(', ');
   if (missing === '') return undefined;
   const nodes = manifest.nodes.map(({ id }) => id).join(', ');
-  const lack = `The backup has ${nodes}, without ${missing}`;
-  if (manifest.isComplete === true) return `${lack}. These nodes had every acknowledged write.`;
-  return `${lack}: writes that only the missing nodes had are not in it.`;
+  const lack = `The backup includes ${nodes} but not ${missing}`;
+  if (manifest.isComplete === true) return `${lack}. The included nodes had every acknowledged write.`;
+  return `${lack}. It lacks any writes that were stored only on the missing nodes.`;
 }
 
-/** False if another backup has begun in this folder and is not finished. */
+/** Locks the folder for a new backup. Returns false if the folder contains another unfinished backup. */
 export async function beginManifest(folder: string): Promise<boolean> {
   try {
     const file = await open(join(folder, unfinishedName), 'wx');
@@ -80,12 +80,12 @@ export async function beginManifest(folder: string): Promise<boolean> {
   }
 }
 
-/** Removes the file that `beginManifest` has made. */
+/** Removes the lock file that `beginManifest` created. */
 export async function dropManifest(folder: string): Promise<void> {
   await rm(join(folder, unfinishedName));
 }
 
-/** Finishes a backup; durable when it resolves. */
+/** Completes a backup by writing its manifest. Resolves once the manifest is durable. */
 export async function writeManifest(folder: string, manifest: BackupManifest): Promise<void> {
   const text = JSON.stringify({
     format,
@@ -103,7 +103,7 @@ export async function writeManifest(folder: string, manifest: BackupManifest): P
   await syncFolder(folder);
 }
 
-/** Throws `CommandFailure` that says why the folder is not a complete backup. */
+/** Reads the manifest. Throws `CommandFailure` if the folder is not a readable, finished backup. */
 export async function readManifest(folder: string): Promise<BackupManifest> {
   const path = join(folder, manifestName);
   let text: string;
@@ -112,8 +112,8 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
   } catch (error) {
     if (errnoOf(error) === 'EACCES') {
       throw new CommandFailure(
-        `${folder} can only be read by the system user who made the backup. Restore it as that user or as root; ` +
-          'root gives the restored files to the owner of the data directory.',
+        `${folder} can only be read by the system user who created the backup. Restore it as that user or as root; ` +
+          'when run as root, the restore chowns the files to the owner of the data directory.',
         { cause: error },
       );
     }
@@ -134,19 +134,19 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
   const found = z.object({ format: z.number() }).safeParse(value);
   if (found.success && found.data.format > format) {
     throw new CommandFailure(
-      `${path} has format ${found.data.format}, and this version reads up to ${format}: restore it with the version that made it.`,
+      `${path} has format ${found.data.format}, but this version supports only formats up to ${format}. Restore the backup with the version that created it.`,
     );
   }
   try {
     return manifestSchema.parse(value);
   } catch (error) {
-    throw new CommandFailure(`${path} is corrupt: its fields are not those of a backup.`, { cause: error });
+    throw new CommandFailure(`${path} is corrupt: it has missing or invalid fields.`, { cause: error });
   }
 }
 
 /**
- * Throws `CommandFailure` for the first file that is not as it was when the backup was made. With `copiedTo` it reads the
- * copies there, and still names the file of the backup.
+ * Verifies the size and checksum of each file, and throws `CommandFailure` at the first mismatch. If `copiedTo` is given, verifies the
+ * copies in that folder instead, but errors still name the original file.
  */
 export async function checkFiles(
   folder: string,
@@ -159,7 +159,7 @@ export async function checkFiles(
   let checked = 0;
   for (const { id, file } of files) {
     if (task.isInterrupted) throw new CommandFailure('Interrupted; nothing was restored.');
-    task.progress(checked / bytes, () => 'of the backup checked');
+    task.progress(checked / bytes, () => 'verifying the backup');
     await checkFile(join(copiedTo ?? join(folder, id), file.path), file, join(folder, id, file.path));
     checked += file.bytes;
   }
@@ -179,7 +179,7 @@ async function checkFile(path: string, file: BackupFile, shown: string): Promise
   }
 }
 
-/** SHA-256 of a file, as `sha256sum` prints it. */
+/** The SHA-256 of a file in hex, as `sha256sum` prints it. */
 export async function checksumOf(path: string): Promise<string> {
   const hash = createHash('sha256');
   for await (const chunk of createReadStream(path, { highWaterMark: 1 << 20 })) hash.update(chunk as Buffer);

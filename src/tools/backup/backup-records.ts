@@ -43,7 +43,7 @@ export class BackupRecords implements AsyncDisposable {
     this.partitions = partitions;
   }
 
-  /** Opens the stores in these folders, which stay as they are. */
+  /** Opens the stores in these folders without modifying them. */
   static async open(folders: readonly string[], partitions: number): Promise<BackupRecords> {
     const stores: Store[] = [];
     for (const root of folders) {
@@ -63,7 +63,7 @@ export class BackupRecords implements AsyncDisposable {
     return new BackupRecords(stores, partitions);
   }
 
-  /** The records of a partition in pages, tombstones included. */
+  /** Yields the records of a partition in pages, including tombstones. */
   async *pagesOf(partition: number): AsyncGenerator<readonly StoredRecord[]> {
     const range = treeRange(treeRoot(partition), this.partitions);
     for (let from: Token | undefined = range.first; from !== undefined;) {
@@ -79,8 +79,9 @@ export class BackupRecords implements AsyncDisposable {
   }
 
   /**
-   * Resolves a write intent: the after image if its transaction committed, or else the before image. Undefined if the key then has
-   * no version, or if the record is a ledger (an internal key that holds transaction outcomes).
+   * Resolves a write intent to its after image if its transaction committed, and to its before image otherwise. Other records are returned
+   * unchanged. Returns undefined if the chosen image does not exist, or if the record is a ledger (an internal key that holds transaction
+   * outcomes).
    */
   async #decided(record: StoredRecord): Promise<StoredRecord | undefined> {
     if (isLedger(record)) return undefined;
@@ -94,12 +95,12 @@ export class BackupRecords implements AsyncDisposable {
     return isCommitted ? after : before;
   }
 
-  /** The first page of a range. It ends where the shortest page of a store ends. */
+  /** Reads the first page of a range from all stores and merges the results. The merged page ends where the shortest of them ends. */
   async #page(range: TokenRange): Promise<{
     readonly records: readonly StoredRecord[];
     /**
-     * The latest plain (non-Paxos) write of each key. While that write waits in a hint, an older value that Paxos rewrote under a
-     * higher ballot can sort above it.
+     * The latest blind (non-Paxos) write of each key. It is tracked separately because, while the write is only a hint, Paxos may rewrite
+     * an older value with a higher ballot, which then looks newer.
      */
     readonly writes: ReadonlyMap<string, StoredRecord>;
     readonly next: Token | undefined;
@@ -122,12 +123,12 @@ export class BackupRecords implements AsyncDisposable {
     return { records: [...newest.values()], writes, next };
   }
 
-  /** The parts of a large collection, whose pages may be spread over several nodes; undefined for any other value. */
+  /** Yields a large collection in parts; undefined for any other value. The collection's pages may be spread over several nodes. */
   partsOf({ pages, version }: KeyContent): AsyncGenerator<CollectionPart> | undefined {
     return pages && partsIn(pages, version.contentType);
   }
 
-  /** The keys that a record holds: its own key, or all keys of a key group, which are stored in one record. */
+  /** The keys stored in a record: normally only its own key, but the record of a key group holds all of the group's keys. */
   keysIn(record: StoredRecord): Iterable<KeyContent> | AsyncIterable<KeyContent> {
     const { key, version } = record;
     const pages = this.#pages.pagesOf(record);
@@ -139,7 +140,7 @@ export class BackupRecords implements AsyncDisposable {
   }
 }
 
-/** Chooses between a Paxos-committed record and a plain write of the same key, as the cluster would once that write is delivered. */
+/** Chooses between a Paxos-committed record and a blind write of the same key, as the cluster would once the write is delivered. */
 function orLateWrite(
   record: StoredRecord | undefined,
   write: StoredRecord | undefined,
@@ -150,7 +151,7 @@ function orLateWrite(
     : write;
 }
 
-/** Throws `RECORD_CORRUPT` if a page is in no store. */
+/** Yields the parts of a large collection. Throws `RECORD_CORRUPT` if one of its pages is missing from all stores. */
 async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<CollectionPart> {
   for (let start = 0; ;) {
     const read = await withPages(pages, () => {
@@ -158,7 +159,7 @@ async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<C
       return value.kind === 'string' ? undefined : { part: partFrom(value, start), size: value.size };
     });
     if (read?.result === undefined)
-      throw new StoreError('RECORD_CORRUPT', 'a part of this collection is missing in the backup');
+      throw new StoreError('RECORD_CORRUPT', 'a part of this collection is missing from the backup');
     const { part, size } = read.result;
     yield part;
     if (part.end >= size) return;
@@ -166,7 +167,9 @@ async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<C
   }
 }
 
-/** A store may return fewer hints than the range has, so the next page starts after the last hint. */
+/**
+ * Reads a page of hints. The store may return only some of the hints in the range, so the next page starts after the last hint returned.
+ */
 async function hintPage(
   store: Store,
   target: NodeId,

@@ -1,8 +1,8 @@
 /**
  * A folder with the last few backups, for `backup --keep`.
  *
- *   <folder>/2026-12-26T030000Z/    a backup, named after its start in UTC
- *   <folder>/latest                 a link to the newest finished one
+ *   <folder>/2026-12-26T030000Z/    a backup, named after its start time in UTC
+ *   <folder>/latest                 a symlink to the newest finished backup
  *
  * Backups of a single node append the node id to both names, and form a separate series. Files with other names are never removed, and
  * old backups are removed only after a new one is finished.
@@ -27,7 +27,7 @@ export class BackupSeries {
     this.#suffix = node === undefined ? '' : `-${node}`;
   }
 
-  /** The folder for a backup that starts now: the first free name from this second on. */
+  /** The folder for a backup that starts at `nowMs`. If the name is taken, the time is advanced by a second until a name is free. */
   nextFolder(nowMs: number): string {
     for (let atMs = nowMs; ; atMs += 1_000) {
       const time = new Date(atMs)
@@ -40,13 +40,13 @@ export class BackupSeries {
   }
 
   /**
-   * Makes a finished backup the latest, and removes all but the newest `keep` finished backups, and unfinished backups that are
-   * older than the kept backups. Resolves to the removed folders.
+   * Points `latest` at the finished backup `name`, and prunes the series to the newest `keep` finished backups. Unfinished backups are
+   * removed if they are older than all retained backups. Returns the removed folders.
    */
   async advance(name: string, keep: number): Promise<readonly string[]> {
     await this.#link(name);
     const entries = await readdir(this.#folder, { withFileTypes: true });
-    // The new backup counts as the newest, also if the clock was set back.
+    // The new backup is treated as the newest, even if the clock was set back.
     const others = entries
       .filter((entry) => entry.isDirectory() && entry.name !== name && this.#has(entry.name))
       .map((entry) => entry.name)
@@ -72,17 +72,19 @@ export class BackupSeries {
     const latest = join(this.#folder, `latest${this.#suffix}`);
     const present = await lstat(latest).catch(() => undefined);
     if (present?.isSymbolicLink() === false) {
-      throw new CommandFailure(`${latest} is in the way of the link to the newest backup: rename it.`);
+      throw new CommandFailure(
+        `Cannot link to the newest backup: ${latest} exists and is not a symlink. Rename it.`,
+      );
     }
     const fresh = `${latest}.${process.pid}`;
     try {
       await symlink(name, fresh, 'junction');
     } catch (error) {
-      // Some file systems have no links, such as SMB shares. The names still identify the newest backup.
+      // Some file systems, such as SMB shares, do not support symlinks. The folder names still identify the newest backup.
       if (['EPERM', 'ENOTSUP', 'ENOSYS'].includes(errnoOf(error) ?? '')) return;
       throw error;
     }
-    // Windows does not rename over a link to a folder.
+    // On Windows, a rename cannot replace a link to a folder.
     if (process.platform === 'win32') await rm(latest, { force: true });
     await rename(fresh, latest);
   }

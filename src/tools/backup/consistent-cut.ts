@@ -1,10 +1,10 @@
 /**
- * Gives the backups of several nodes a consistent cut: a common moment at which no multi-key transaction commits
- * (frontends/http/admin/consistent-cut.ts).
+ * Coordinates a consistent cut across the backups of several nodes: all copies end at a moment when no multi-key transaction is committing.
+ * The server side is in frontends/http/admin/consistent-cut.ts.
  *
- * The steps are `meet` (wait until all nodes are ready), `hold` (pause commits), `mark` (fix the point at which each copy ends) and
- * `release`. So transactions wait for two round trips on connections that are already open. A node releases the hold automatically
- * after a timeout, which is derived from the round-trip time and doubles after each failed attempt.
+ * The steps are `meet` (wait until all nodes are ready), `hold` (pause commits), `mark` (set the point at which each copy ends) and
+ * `release` (resume commits). Transactions therefore wait for only two round trips, on connections that are already open. A node resumes
+ * commits automatically after a timeout, which is derived from the round-trip time and doubles after each failed attempt.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,14 +22,14 @@ const triesMax = 8;
 export class CommonMoment implements Disposable {
   readonly #nodes: readonly (InspectedNode & { readonly agent: ReturnType<typeof keepAliveAgent> })[];
 
-  /** `nodes` have begun a copy for this command. Other nodes may be making a copy for another command, and are never contacted. */
+  /** `nodes` must have started a copy for this backup. Other nodes are never contacted, since they may be copying for another backup. */
   constructor(nodes: readonly InspectedNode[]) {
     this.#nodes = nodes.map((node) => ({ ...node, agent: keepAliveAgent(node.address) }));
   }
 
   /**
-   * Fixes a common end point for all copies. Returns false if `isOver` reports that a copy has already finished. Throws
-   * `CommandFailure` if a node is silent, or every attempt times out.
+   * Sets a common end point for all copies. Returns false if `isOver` reports that a copy has already finished. Throws `CommandFailure` if
+   * a node does not respond, or if every attempt times out.
    */
   async mark(isOver: () => boolean): Promise<boolean> {
     for (let isMet = false; !isMet;) {
@@ -40,7 +40,7 @@ export class CommonMoment implements Disposable {
       if (!isMet && isOver()) return false;
       if (!isMet) await sleep(pollMs);
     }
-    // The first requests may have opened connections.
+    // Measure the round-trip time with a separate request, because the first requests may have included connection setup.
     const startMs = performance.now();
     await this.#ask('meet');
     let holdMs = clientLimits.ledgersHeldMsDefault + 3 * Math.ceil(performance.now() - startMs);
@@ -52,11 +52,11 @@ export class CommonMoment implements Disposable {
       await sleep(clientLimits.ledgersHeldMsDefault);
     }
     throw new CommandFailure(
-      'The nodes were too busy to finish their copies at the same moment, so the backup could have half of a transaction.',
+      'The nodes were too busy to finish their copies at the same moment, so the backup could contain a partial transaction.',
     );
   }
 
-  /** Lets the nodes finish their copies, at the end point that `mark` last set, if any. */
+  /** Lets the nodes finish their copies. If `mark` has set an end point, the copies end there. */
   async finish(): Promise<void> {
     await Promise.all([this.#send('release'), this.#send('finish')]);
   }
@@ -65,7 +65,10 @@ export class CommonMoment implements Disposable {
     for (const { agent } of this.#nodes) agent.destroy();
   }
 
-  /** Throws for a silent node: its request could still arrive, and move its mark after the release. */
+  /**
+   * Sends a step to all nodes, and returns whether all confirmed it. Throws if a node does not respond, because the request could still
+   * arrive after `release` and change the end point of that node's copy.
+   */
   async #ask(to: MomentRequest, holdMs?: number): Promise<boolean> {
     const replies = await this.#send(to, holdMs);
     return replies.map(({ node, said }) => toldBy(node, said).is).every(Boolean);

@@ -4,7 +4,7 @@ import type { Disk, DiskFile } from '../../ports/disk.ts';
 
 const done = (): Promise<void> => Promise.resolve();
 
-/** The files of `disk`, which is only read. */
+/** Wraps `disk` so that reads pass through and writes are discarded. */
 export function frozen(disk: Disk): Disk {
   return {
     lock: () => Promise.resolve(done),

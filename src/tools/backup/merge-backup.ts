@@ -33,23 +33,23 @@ export interface MergeOptions {
   readonly manifest: BackupManifest;
   readonly client: RetryingClient;
   readonly task: LongTask;
-  /** The partition of the backup to begin with. */
+  /** The first partition of the backup to merge. */
   readonly from: number;
-  /** Whether values of the backup overwrite newer values in the cluster. */
+  /** Whether values from the backup overwrite newer values in the cluster. */
   readonly overwrites: boolean;
 }
 
 export interface MergeResult {
   readonly counts: Readonly<Record<Written, number>>;
-  /** Keys that the cluster rejects. */
+  /** The keys that the cluster rejected. */
   readonly refused: RefusedKeys;
-  /** The partition to resume from; undefined at the end. */
+  /** The partition to resume from; undefined if the merge is complete. */
   readonly next: number | undefined;
-  /** Why it stopped early, if not by Ctrl+C. */
+  /** The error that stopped the merge; undefined if it completed or was interrupted by Ctrl+C. */
   readonly failure?: CommandFailure;
 }
 
-/** Throws `CommandFailure` for a corrupt backup before anything is written. */
+/** Verifies the backup, then merges it. If the backup is corrupt, throws `CommandFailure` before anything is written. */
 export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   const { folder, manifest, client, task, from, overwrites } = options;
   await checkFiles(folder, manifest.nodes, task);
@@ -63,13 +63,13 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   const write = async (content: KeyContent): Promise<void> => {
     const { key, version: held } = content;
     const { dot, tombstone, contentType, expiresAtMs, value } = held;
-    // With `overwrites` a delete would only remove values that came later.
+    // With `overwrites`, skip tombstones: an unconditional delete would remove values written after the backup.
     if (tombstone && overwrites) return;
     const version = overwrites ? undefined : formatDot(dot);
     try {
-      // A delete of siblings has a value: its causal context.
+      // The tombstone of a key that keeps siblings is written as a value, because it contains the causal context.
       const isDelete = tombstone && contentType !== siblingsType;
-      // Migrating a key into its key group left a tombstone at its former location, which must not delete the key.
+      // When a key migrates into a key group, a tombstone remains at its former location. Replaying that tombstone would delete the key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
       const parts = isDelete ? undefined : records.partsOf(content);
       const written =
@@ -94,7 +94,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
       refused.add(record.key, error.message);
     }
   };
-  // Everything before this partition is written.
+  // All partitions before `next` have been written.
   let next = from;
   try {
     for await (const batch of batchesOf(records, from)) {

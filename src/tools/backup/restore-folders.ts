@@ -1,9 +1,9 @@
 /**
- * Puts the stores of a backup into the data directories of stopped nodes.
+ * Restores the stores in a backup to the data directories of stopped nodes.
  *
- * All files are copied and checked first, and then moved into place, so a corrupt backup or a full disk changes nothing. The files
- * are copied, not linked: the node will append to some of them. `node-state.json` is in no backup, so each node continues with a new
- * actor id (the writer's identity in version ids).
+ * All files are copied and checked first, and then moved into place, so a corrupt backup or a full disk changes nothing. The files are
+ * copied, not linked: the node will append to some of them. `node-state.json` is never backed up, so each node continues with a new actor
+ * id (the writer's identity in version ids).
  */
 
 import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -23,7 +23,7 @@ import type { LongTask } from '../long-task.ts';
 export interface FolderToFill {
   readonly node: NodeBackup;
   readonly dataDirectory: string;
-  /** True for a member that is not in the backup: it is rebuilt from the other nodes. */
+  /** Whether the member is missing from the backup. It then starts empty and is rebuilt from the other nodes. */
   readonly startsEmpty: boolean;
 }
 
@@ -31,9 +31,9 @@ export interface RestoreOptions {
   readonly folder: string;
   readonly manifest: BackupManifest;
   readonly targets: readonly FolderToFill[];
-  /** Moves existing data aside instead of refusing. */
+  /** Whether to move existing data into a subfolder instead of failing. */
   readonly replaces: boolean;
-  /** True if the members that are not among `targets` are restored from this backup too, on their own machines. */
+  /** Whether all members outside `targets` are also being restored from this backup, on their own machines. */
   readonly isWholeCluster?: boolean;
   readonly task: LongTask;
 }
@@ -41,7 +41,9 @@ export interface RestoreOptions {
 /** The staging folder, which holds the restored files until all are copied. */
 const incomingName = 'restore-under-way';
 const setAsidePrefix = 'replaced-';
-/** Names in a data directory that belong to no store: files of processes, other workers, and former data. */
+/**
+ * Matches the entries of a data directory that are not part of its store, such as process files, other workers' folders and replaced data.
+ */
 const notOfStore =
   /^(?:node\.(?:log|pid)|workers\.pid|worker-|lock-|replaced-|restore-under-way$|lost\+found$)/;
 
@@ -54,7 +56,10 @@ async function giveToOwnerOf(dataDirectory: string, folder: string): Promise<voi
   }
 }
 
-/** Resolves to the folders with the former data. Throws `CommandFailure` or `DIRECTORY_LOCKED`; nothing is changed then. */
+/**
+ * Restores the target directories, and returns the subfolders into which existing data was moved. If it throws `CommandFailure` or
+ * `DIRECTORY_LOCKED`, nothing has been changed.
+ */
 export async function restoreFolders(options: RestoreOptions): Promise<readonly string[]> {
   const { targets, replaces } = options;
   const releases: ReleaseLock[] = [];
@@ -63,7 +68,7 @@ export async function restoreFolders(options: RestoreOptions): Promise<readonly 
       releases.push(await new FileDisk({ root: dataDirectory }).lock());
       if (!replaces && (await storeNames(dataDirectory)).length > 0) {
         throw new CommandFailure(
-          `${dataDirectory} has data. Add --replace to move it into a subfolder, or start the cluster and use --merge.`,
+          `${dataDirectory} already contains data. Add --replace to move the data into a subfolder, or start the cluster and use --merge.`,
         );
       }
     }
@@ -97,17 +102,17 @@ async function copyIn(
     await mkdir(dirname(to), { recursive: true });
     try {
       await copyFile(join(folder, node.id, path), to, constants.COPYFILE_FICLONE);
-      // A backup may be kept read-only, and the node appends to its files.
+      // The backup's files may be read-only, but the node must be able to append to its copies.
       await chmod(to, 0o600);
     } catch (error) {
-      // The check below names the missing files.
+      // `checkFiles` reports missing files below.
       if (errnoOf(error) !== 'ENOENT') throw error;
       continue;
     }
     await using file = await open(to, 'r+');
     await file.sync();
   }
-  // The copies are checked, so corruption during the copy is noticed too.
+  // Verify the copies rather than the originals, to also detect corruption during copying.
   await checkFiles(folder, [node], task, incoming);
   const areAll = isWholeCluster || targets.length === manifest.record.members.length;
   const record = areAll ? agreedRecordOf(manifest) : undefined;
@@ -119,9 +124,11 @@ async function copyIn(
 }
 
 /**
- * Writes the cluster record (membership and settings) if all members are restored together; a single restored member learns it from the
- * others. A member that starts empty is recorded as authoritative for no partition (`vouched` is empty). Otherwise it would look like a
- * new node, whose "not found" counts toward read quorums.
+ * Writes the cluster record (membership and settings) if all members are restored together. A member that is restored alone learns the
+ * record from its peers.
+ *
+ * A member that starts empty is recorded as not authoritative for any partition (`vouched` is empty). Otherwise it would look like a new
+ * node, and its "not found" replies would count towards read quorums.
  */
 async function writeClusterFile(
   incoming: string,
@@ -140,9 +147,9 @@ async function writeClusterFile(
 /** The cluster record for the restored members; undefined if the cluster still had its initial record. */
 function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
   if (record.version === foundingVersion) return undefined;
-  // The cluster of the backup may still run, so the restored members choose a new cluster id.
+  // The original cluster may still be running, so drop its cluster id. The restored members will choose a new one.
   const { id: _, ...anonymous } = record;
-  // Clear the disk ids, so that each member may vote with its new disk.
+  // Clear the recorded disk ids, so that each member can vote in consensus with its new disk.
   return { ...anonymous, members: record.members.map((member) => ({ ...member, disk: '' })) };
 }
 

@@ -94,7 +94,7 @@ test('of two backups that start at the same time in one folder, one completes an
   );
   const refused = results.flatMap((result) => (result.status === 'rejected' ? [String(result.reason)] : []));
   assert.equal(refused.length, 1);
-  assert.match(refused[0] ?? '', /is not empty\. Name a new folder/);
+  assert.match(refused[0] ?? '', /is not empty\. Choose a new folder/);
   const manifest = await readManifest(backup);
   await checkFiles(backup, manifest.nodes, new LongTask());
   assert.deepEqual(
@@ -122,7 +122,7 @@ test('where two addresses lead to one node its files stay as they are', async (t
   const taken = takeBackup({ folder: backup, nodes, writeQuorum: 1, onNode: () => undefined });
   await assert.rejects(
     taken,
-    /^CommandFailure: (here|there): its address leads to n1, and so does the address of another node$/,
+    /^CommandFailure: (here|there): this address and that of another node both reach n1\. Check the addresses\.$/,
   );
   const after = await lengths();
   assert.ok(
@@ -196,7 +196,7 @@ test('a member that is not in a backup starts empty and does not vouch; read-onl
   await node.store.merge(recordOf({ key: 'a', value: 'x' }));
   const { backup, manifest } = await backupOf(folder, [node], 3);
   assert.equal(manifest.isComplete, true);
-  assert.match(lackOf(manifest) ?? '', /^The backup has n1, without n2, n3\. /);
+  assert.match(lackOf(manifest) ?? '', /^The backup includes n1 but not n2, n3\. The included nodes had /);
   const [copy] = manifest.nodes;
   assert.ok(copy !== undefined);
   for (const { path } of copy.files) await chmod(join(backup, 'n1', path), 0o444);
@@ -277,7 +277,7 @@ test('a corrupt backup changes no data directory, and a directory that has data 
   };
   await mkdir(dataDirectory);
   await writeFile(join(dataDirectory, 'node-state.json'), 'former');
-  await assert.rejects(restore(false), /has data\. Add --replace/);
+  await assert.rejects(restore(false), /already contains data\. Add --replace/);
   assert.deepEqual(await readdir(dataDirectory), ['node-state.json']);
 
   const log = join(backup, 'n1', copy.files.find(({ path }) => path.startsWith('log/'))?.path ?? '');

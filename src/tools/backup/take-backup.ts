@@ -42,15 +42,15 @@ export interface TakenBackup {
 }
 
 export interface BackupTask {
-  /** A folder that does not exist yet, or is empty. */
+  /** The destination folder. It must be empty or not exist. */
   readonly folder: string;
   readonly nodes: readonly InspectedNode[];
-  /** W: each acknowledged write is on this many members. */
+  /** The write quorum W: each acknowledged write is on at least this many members. */
   readonly writeQuorum: number;
   readonly onNode: (node: NodeBackup, linked: number) => void;
 }
 
-/** Throws `CommandFailure` naming each node that failed; then nothing is left of the backup. */
+/** Takes a backup. On failure, removes the partial backup and throws a `CommandFailure` that names each failed node. */
 export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupTask): Promise<TakenBackup> {
   const made = new Date().toISOString();
   await takeFolder(folder);
@@ -67,7 +67,7 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
     const record = { ...newest.copy.record, level };
     const owners = JSON.stringify(record.owners);
     if (copies.some(({ copy }) => JSON.stringify(copy.record.owners) !== owners)) {
-      // Keys may have moved from a node that was copied late to nodes that were copied earlier.
+      // A key may have moved from a node that was not yet copied to a node that was already copied.
       throw new CommandFailure(
         'Partitions moved while the nodes were copied, so some keys could be missing.',
       );
@@ -83,13 +83,13 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
   }
 }
 
-/** Claims the folder for this backup. If two backups start in it at the same time, one fails. */
+/** Locks the folder for this backup. If two backups start in the same folder concurrently, one of them fails. */
 async function takeFolder(folder: string): Promise<void> {
   await mkdir(folder, { recursive: true });
   const isFirst = await beginManifest(folder);
   if (isFirst && (await readdir(folder)).length === 1) return;
   if (isFirst) await dropManifest(folder);
-  throw new LastingFailure(`${folder} is not empty. Name a new folder for the backup.`);
+  throw new LastingFailure(`${folder} is not empty. Choose a new folder for the backup.`);
 }
 
 interface CopiedNode {
@@ -99,7 +99,7 @@ interface CopiedNode {
 
 type Destination = Pick<BackupTask, 'onNode'> & { readonly backupFolder: string };
 
-/** Has all nodes make copies with a consistent cut, and collects their files. */
+/** Requests a copy from each node, coordinates a consistent cut across the copies, and collects their files. */
 async function copyNodes(
   nodes: readonly InspectedNode[],
   destination: Destination,
@@ -125,7 +125,7 @@ async function copyNodes(
     failIfAny([...starts, ...made, marked]);
     if (marked.status === 'fulfilled' && !marked.value) {
       throw new CommandFailure(
-        'A node finished its copy before the others, so the backup could have half of a transaction.',
+        'A node finished its copy before the others, so the backup could contain a partial transaction.',
       );
     }
     const copied = await Promise.allSettled(
@@ -135,7 +135,7 @@ async function copyNodes(
     return valuesOf(copied);
   } finally {
     await Promise.all(
-      // If this fails, the node removes the copy automatically after a while.
+      // If this request fails, the node removes its copy automatically after a timeout.
       valuesOf(made).map(({ node, copy }) =>
         requestNode(node.address, {
           method: 'DELETE',
@@ -160,7 +160,7 @@ async function takeOver(
   const folder = join(backupFolder, copy.id);
   await makeFolderOf(node, copy.id, folder);
   const linked = new Set<string>();
-  // All files are linked before the first checksum: checksums take long, and the node removes a copy that nobody reads for a while.
+  // Link all files before computing any checksum. Checksums are slow, and the node removes its copy if it is not read for a while.
   for (const { path } of copy.files) {
     await mkdir(dirname(join(folder, path)), { recursive: true });
     if (await hasLinked(join(copy.folder, path), join(folder, path))) linked.add(path);
@@ -184,14 +184,14 @@ async function takeOver(
   return { copy, backup };
 }
 
-/** Refuses an existing folder, since its files may be links to a running node's files. */
+/** Creates the node's folder in the backup. Fails if the folder exists, since its files may be hard links to a running node's files. */
 async function makeFolderOf(node: InspectedNode, id: NodeId, folder: string): Promise<void> {
   try {
     await mkdir(folder);
   } catch (error) {
     if (errnoOf(error) !== 'EEXIST') throw error;
     throw new CommandFailure(
-      `${node.name}: its address leads to ${id}, and so does the address of another node`,
+      `${node.name}: this address and that of another node both reach ${id}. Check the addresses.`,
       {
         cause: error,
       },
@@ -200,8 +200,8 @@ async function makeFolderOf(node: InspectedNode, id: NodeId, folder: string): Pr
 }
 
 /**
- * False if the file is not on this file system, or this user may not link it. The folder has a random name, so it
- * can't be confused with another node's folder.
+ * Tries to hard-link a file. Returns false if the file is not on this file system, or the user lacks permission. The source folder has a
+ * random name, so the path cannot accidentally match a file of another node on this machine.
  */
 async function hasLinked(from: string, to: string): Promise<boolean> {
   try {
@@ -223,7 +223,8 @@ async function fetchFile(
     const query = new URLSearchParams({ copy: file.copy, path: file.path, from: String(done) });
     const reply = await client.send({ method: 'GET', path: `/debug/backup/file?${query.toString()}` });
     if (reply.status !== 200) throw new CommandFailure(describeRefusal(reply.status, reply.body));
-    if (reply.body.length === 0) throw new CommandFailure(`${file.path} ends at ${done} bytes`);
+    if (reply.body.length === 0)
+      throw new CommandFailure(`${file.path} is truncated: received ${done} of ${file.bytes} bytes`);
     await target.writeFile(reply.body);
     done += reply.body.length;
   }

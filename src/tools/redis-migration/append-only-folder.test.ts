@@ -36,7 +36,7 @@ test('a line that can not be read is named, and files that contradict each other
     ['file "a.3 seq 3 type i', /Line 4 of m/],
     ['file a.3 seq 3 type i file a.4 seq 4 type i', /Line 4 of m/],
     ['file a.2 seq 2 type i', /out of order/],
-    ['file b.base seq 2 type b', /several base files/],
+    ['file b.base seq 2 type b', /more than one base file/],
   ] as const)
     assert.throws(() => filesOfManifest(manifest + line, 'm'), message);
 });

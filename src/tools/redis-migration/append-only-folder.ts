@@ -1,11 +1,11 @@
 /**
- * The folder `appendonlydir` of Redis 7 and later, and of Valkey. Its manifest has a line for each file, with pairs of a
- * name and a value in any order:
+ * Reads the `appendonlydir` folder of Redis 7 and later, and of Valkey. Its manifest has a line for each file, with pairs of a name and a
+ * value in any order:
  *
  *   file appendonly.aof.2.base.rdb seq 2 type b
  *
  * The base file (`b`) and the incremental files (`i`) together form one append-only file. History files (`h`) are obsolete, and are
- * skipped. As in Redis, comments and unknown pairs are ignored, and any other line that can't be read is an error.
+ * skipped. As in Redis, comments and unknown pairs are ignored, and any other line that cannot be parsed is an error.
  */
 
 import { readdir, readFile } from 'node:fs/promises';
@@ -26,15 +26,16 @@ export async function appendOnlyFiles(folder: string): Promise<readonly string[]
   // Skip `temp-*`, which Redis uses while it writes a new manifest.
   const [manifest, ...others] = names.filter((name) => /^(?!temp-).*\.manifest$/.test(name));
   if (manifest === undefined) throw new UsageFailure(`${folder} is a folder without an AOF manifest.`);
-  if (others.length > 0) throw new UsageFailure(`${folder} has the manifests of several servers.`);
+  if (others.length > 0) throw new UsageFailure(`${folder} contains more than one AOF manifest.`);
   const path = join(folder, manifest);
   const files = filesOfManifest(await readFile(path, 'utf8'), path);
   const missing = files.find((name) => !names.includes(name));
-  if (missing !== undefined) throw new UsageFailure(`${folder} lacks ${missing}, which its manifest names.`);
+  if (missing !== undefined)
+    throw new UsageFailure(`${folder} does not contain ${missing}, which is listed in its manifest.`);
   return files.map((name) => join(folder, name));
 }
 
-/** The names of the files to read, in their order. Throws `UsageFailure`, which names `path`, for a corrupt manifest. */
+/** The names of the files to read, in replay order. Throws `UsageFailure` if the manifest is corrupt. `path` is used in error messages. */
 export function filesOfManifest(text: string, path: string): readonly string[] {
   // Trimming removes a byte-order mark and carriage returns too.
   const lines = text.split('\n').flatMap((written, index) => {
@@ -43,16 +44,17 @@ export function filesOfManifest(text: string, path: string): readonly string[] {
     const parsed = parseLine(line);
     if (parsed !== undefined) return [parsed];
     throw new UsageFailure(
-      `Line ${index + 1} of ${path} is cut off or corrupt: it needs "file", "seq", and "type" with b, i or h.`,
+      `Line ${index + 1} of ${path} is truncated or corrupt: expected the fields "file", "seq" and "type" (b, i or h).`,
     );
   });
   const [bases = [], increments = []] = ['b', 'i'].map((wanted) =>
     lines.filter(({ type }) => type === wanted),
   );
-  if (bases.length > 1) throw new UsageFailure(`${path} names several base files.`);
+  if (bases.length > 1) throw new UsageFailure(`${path} lists more than one base file.`);
   if (increments.some(({ sequence }, at) => sequence <= (increments[at - 1]?.sequence ?? 0)))
-    throw new UsageFailure(`${path} names its increments out of order, or one of them twice.`);
-  if (bases.length + increments.length === 0) throw new UsageFailure(`${path} names no file to read.`);
+    throw new UsageFailure(`${path} lists incremental files out of order or more than once.`);
+  if (bases.length + increments.length === 0)
+    throw new UsageFailure(`${path} lists no base or incremental file.`);
   return [...bases, ...increments].map(({ file }) => file);
 }
 

@@ -1,8 +1,8 @@
 /**
- * Copies single elements of large hashes, sets and sorted sets. A replicated command names the elements that it changes, and their current
- * values are then read from the source server. So an element may be copied twice, and intermediate values may be skipped.
+ * Copies individual elements of large hashes, sets and sorted sets. A replicated command identifies the elements that it changes, and their
+ * current values are then read from the source server. As a result, an element may be copied twice, and intermediate values may be skipped.
  *
- * The key itself must have been copied before. The whole key is copied again after a command that names no elements, such as `DEL`,
+ * The whole key must already have been copied once. It is copied in full again after a command that names no elements, such as `DEL`,
  * `ZPOPMIN` or `EXPIRE`, and after any change to a list or a stream.
  */
 
@@ -17,17 +17,17 @@ type Kind = 'hash' | 'set' | 'zset';
 
 export interface ChangedElements {
   readonly kind: Kind;
-  /** The names of the elements, keyed by the same bytes as a latin1 string. */
+  /** The names of the changed elements. Each map key is the name decoded as latin1. */
   readonly names: ReadonlyMap<string, Buffer>;
 }
 
-/** Past this many changed elements the whole key is copied. */
+/** Maximum changed elements to track per key. Above this limit, the whole key is copied. */
 const elementsMax = 10_000;
 const elementsAtOnce = 500;
-/** Replies of `HPEXPIRETIME`. */
+/** Special return values of `HPEXPIRETIME`. */
 const [noExpiry, noField] = [-1, -2];
 
-/** The positions of elements among the arguments of a command: the first position, and the stride. */
+/** For each command: the collection type, the argument index of the first element name, and the stride between names. */
 const places: ReadonlyMap<string, readonly [kind: Kind, first: number, step: number]> = new Map([
   ['hset', ['hash', 2, 2]],
   ['hmset', ['hash', 2, 2]],
@@ -80,7 +80,7 @@ function changed(kind: Kind, names: readonly Buffer[]): ChangedElements {
   return { kind, names: new Map(names.map((each) => [each.toString('latin1'), each])) };
 }
 
-/** Joins the changes of two commands; undefined if the whole key has to be copied. */
+/** Merges the changed elements of two commands; undefined if the whole key has to be copied. */
 export function joinedElements(
   one: ChangedElements | undefined,
   other: ChangedElements | undefined,
@@ -93,13 +93,13 @@ export function joinedElements(
 export interface ElementCopying {
   readonly server: DatabaseClients;
   readonly sender: CommandSender;
-  /** Whether elements that the server lacks may be removed in the cluster. */
+  /** Whether elements that no longer exist on the source server may be removed from the cluster. */
   readonly mayRemove: () => Promise<boolean>;
 }
 
 /**
- * Copies the changed elements. Returns false if the whole key has to be copied instead: its type may have changed, or the cluster refuses
- * the elements.
+ * Copies the changed elements. Returns false if the whole key has to be copied instead, because its type may have changed or the cluster
+ * rejected the elements.
  */
 export async function copyElements(
   { server, sender, mayRemove }: ElementCopying,
@@ -135,11 +135,11 @@ export async function copyElements(
     const gone = asked.filter((_, index) => !isThere(index));
     try {
       const outcomes = await Promise.allSettled(puts.map((words) => sender.repeatable(database, ...words)));
-      // No write may be in flight when the whole key is copied.
+      // Throw only after all writes have settled, so that none is still in flight when the caller copies the whole key.
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
       if (gone.length > 0 && (await mayRemove())) await sender.repeatable(database, remove, key, ...gone);
     } catch (error) {
-      // The key has another type by now, or its elements are too large to be sent in one command.
+      // The key's type has changed, or the elements are too large for one command.
       if (error instanceof KeyRefused) return false;
       throw error;
     }

@@ -1,6 +1,6 @@
 /**
- * Determines the keys that a replicated command changes, or whether it changes the function libraries. The key positions come from
- * the source server (`COMMAND`), so commands that this store lacks work too.
+ * Determines the keys that a replicated command changes, or whether it changes the function libraries. The key positions come from the
+ * source server (`COMMAND`), so this also works for commands that mini-dynamo does not implement.
  */
 
 import { databaseCount } from '../../frontends/redis/database.ts';
@@ -13,7 +13,7 @@ interface Places {
   readonly first: number;
   readonly last: number;
   readonly step: number;
-  /** The key positions depend on the arguments (`movablekeys`). */
+  /** Whether the key positions depend on the arguments (`movablekeys`). */
   readonly isMovable: boolean;
 }
 
@@ -26,14 +26,14 @@ export type Changed =
       /** The changed elements of a single-key command; undefined if the whole key may have changed. */
       readonly elements?: ChangedElements | undefined;
     }
-  /** All keys of these databases. */
+  /** Any key in these databases may have changed. */
   | { readonly databases: readonly number[] }
   | 'libraries';
 
 export class ChangedKeys {
   readonly #server: DatabaseClients;
   readonly #places: ReadonlyMap<string, Places>;
-  /** The database of the next command. */
+  /** The currently selected database, to which the next command applies. */
   database: number;
 
   private constructor(server: DatabaseClients, places: ReadonlyMap<string, Places>, database: number) {
@@ -62,7 +62,8 @@ export class ChangedKeys {
     if (places === undefined || keyless.has(name)) return { keys: [] };
     const names = places.isMovable ? await this.#ask(words) : namesAt(places, words);
     const keys = names.map((key) => ({ database: this.database, key }));
-    // `MOVE` and `COPY` write into another database. A key of `COPY` may itself be named "db", so only later arguments count as the option.
+    // `MOVE` and `COPY` can write to another database. When searching for the `DB` option of `COPY`, skip the two keys, which could be
+    // named "db".
     const isOption = (word: Buffer, index: number): boolean => index > 2 && /^db$/i.test(String(word));
     const other = name === 'move' ? 2 : name === 'copy' ? words.findIndex(isOption) + 1 : 0;
     const there = name === 'move' ? names[0] : names[1];
@@ -72,7 +73,7 @@ export class ChangedKeys {
 
   async #ask(words: readonly Buffer[]): Promise<readonly Buffer[]> {
     const reply = await (await this.#server.in(0)).call('COMMAND', 'GETKEYS', ...words);
-    // The command has no keys, like some scripts.
+    // This invocation has no keys, for example a script that declares none.
     if (reply instanceof RedisError || !Array.isArray(reply)) return [];
     return (reply as readonly RedisReply[]).filter((key) => Buffer.isBuffer(key));
   }
@@ -84,7 +85,7 @@ function namesAt({ first, last, step }: Places, words: readonly Buffer[]): reado
   return words.slice(first, end + 1).filter((_, index) => index % step === 0);
 }
 
-/** A command with its subcommands, as `COMMAND` reports them. */
+/** Extracts the key positions of a command and its subcommands from one entry of the `COMMAND` reply. */
 function placesOf(command: RedisReply): [string, Places][] {
   if (!Array.isArray(command)) return [];
   const [name, , flags, first, last, step, , , , subcommands] = command as readonly RedisReply[];

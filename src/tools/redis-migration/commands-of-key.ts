@@ -20,18 +20,18 @@ import type { ExportedPart } from '../export-keys.ts';
 import { fieldWords, groupedByExpiry } from './field-words.ts';
 import { bytesOfCommand, type Word } from './resp.ts';
 
-/** Entries of a collection in one command. */
+/** Maximum collection elements per command. */
 const entriesAtOnce = 500;
 
 export class CommandWriter {
   /** The database of the last key that was written. */
   #database: number | undefined;
-  /** Large streams are exported in parts. This keeps their consumer groups and counters until the last part arrives. */
+  /** The consumer groups and counters of each large stream that is being exported in parts. They are held until the last part arrives. */
   readonly #streams = new Map<string, StreamContent>();
 
   /**
-   * The commands that create a key, or a part of it. Empty for keys outside all Redis databases, except for the key that stores the
-   * function libraries. Throws `StoreError` for a key that Redis can't hold.
+   * Returns the commands that create a key, or a part of it. Keys that belong to no Redis database produce no commands, except for the key
+   * that stores the function libraries. Throws `StoreError` if Redis cannot represent the key.
    */
   commandsOf(part: ExportedPart): Buffer {
     const { key: stored, value, contentType = '', expiresAtMs = 0, first = 0, isLast } = part;
@@ -42,7 +42,7 @@ export class CommandWriter {
     if (contentType === siblingsType) {
       throw new StoreError(
         'BAD_REQUEST',
-        'it has several values, and a key of Redis has one: merge them first',
+        'the key has siblings (concurrent values), which Redis cannot store: merge them first',
       );
     }
     const collection = decodeCollection({ value, contentType });

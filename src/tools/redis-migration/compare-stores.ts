@@ -1,6 +1,6 @@
 /**
  * Compares a Redis server with a cluster, key by key, while both are in use. A key that differs is compared repeatedly for several seconds,
- * to allow for replication lag. It counts as equal once the cluster has any value that was seen on the server during that time.
+ * to allow for replication lag. It is considered equal once its value in the cluster matches any value seen on the server during that time.
  */
 
 import { createHash } from 'node:crypto';
@@ -21,17 +21,17 @@ import type { NodeClients } from './node-clients.ts';
 import { ConnectionLost, KeyElsewhere } from './redis-client.ts';
 import { shownKeyOf, type RedisKey } from './store-keys.ts';
 
-/** These add up to 10 s. */
+/** The default pauses between repeated comparisons of a key. They add up to 10 s. */
 const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
-/** Expiries are read as remaining time (`PTTL`), so the two sides differ by the delay between the reads. */
+/** The allowed difference between expiry times. They are derived from `PTTL`, so the two sides differ by the delay between the reads. */
 const expiryToleranceMs = 1_000;
-/** Retry for half a minute in total: the server's own clients take priority over the comparison. */
+/** Failed reads from the server are retried for 30 s in total, because the server may be busy with its own clients. */
 const retries = { triesMax: 100, pauseMs: 300 } as const;
 
 export interface Comparison {
   readonly equal: number;
   readonly different: number;
-  /** Keys that changed between the comparisons, and never matched. */
+  /** The number of keys that never matched but kept changing on the server, so the result is inconclusive. */
   readonly busy: number;
 }
 
@@ -40,11 +40,11 @@ export interface CompareOptions {
   readonly cluster: NodeClients;
   readonly task: LongTask;
   readonly onDifference: (key: string, reason: string) => void;
-  /** The pauses before keys that differ are compared again. */
+  /** The pause before each repeated comparison of the keys that differ. */
   readonly pausesMs?: readonly number[];
 }
 
-/** The state of a key at some moment. */
+/** The state of a key as observed by one read. */
 interface Look {
   readonly isThere: boolean;
   readonly contentType: string;
@@ -106,7 +106,7 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
   return { equal: compared - suspects.length, different: different.length, busy };
 }
 
-/** Whether the cluster has the value that the server has, or a value that the server had since the first comparison. */
+/** Whether the cluster's value matches the server's current value, or any value seen on the server since the first comparison. */
 async function isEqual(suspect: Suspect, { there, cluster }: Sides): Promise<boolean> {
   const { key, had } = suspect;
   try {
@@ -118,7 +118,7 @@ async function isEqual(suspect: Suspect, { there, cluster }: Sides): Promise<boo
     suspect.difference = differenceBetween(expected, found) ?? '';
     return had.some((look) => differenceBetween(look, found) === undefined);
   } catch (error) {
-    // The key has moved to another server of its Redis Cluster.
+    // The key has moved to another Redis Cluster shard.
     if (error instanceof KeyElsewhere) return true;
     if (!(error instanceof StoreError)) throw error;
     suspect.difference = error.message;
@@ -146,18 +146,18 @@ async function patiently<Result>(read: () => Promise<Result>): Promise<Result> {
 }
 
 function differenceBetween(expected: Look, found: Look): string | undefined {
-  if (!expected.isThere) return found.isThere ? 'only the cluster has it' : undefined;
-  if (!found.isThere) return 'the cluster lacks it';
-  if (expected.contentType !== found.contentType) return 'it has another type in the cluster';
-  if (expected.hash !== found.hash) return 'it has another value in the cluster';
+  if (!expected.isThere) return found.isThere ? 'exists only in the cluster' : undefined;
+  if (!found.isThere) return 'is missing from the cluster';
+  if (expected.contentType !== found.contentType) return 'has a different type in the cluster';
+  if (expected.hash !== found.hash) return 'has a different value in the cluster';
   const [one, other] = [expected.expiresAtMs, found.expiresAtMs];
   const isSameExpiry = (one === 0) === (other === 0) && Math.abs(one - other) <= expiryToleranceMs;
-  return isSameExpiry ? undefined : 'it expires at another time in the cluster';
+  return isSameExpiry ? undefined : 'has a different expiry time in the cluster';
 }
 
 /**
- * A canonical form for comparison: sorts hashes and sets, and omits the last-seen times of stream consumers, which change without a
- * write.
+ * Returns a canonical form of a value for comparison. Hashes and sets are sorted. The last-seen times of stream consumers are omitted,
+ * because they can change without a write.
  */
 function comparable({ value = new Uint8Array(0), contentType = '' }: KeyVersion): string {
   const collection = decodeCollection({ value, contentType }, Infinity);

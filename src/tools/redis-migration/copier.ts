@@ -30,9 +30,9 @@ export interface CopierOptions {
   readonly source: KeySource;
   readonly node: NodeClients;
   readonly extra: ExtraKeys;
-  /** Whether to delete function libraries that the server lacks. */
+  /** Whether to delete function libraries from the cluster if they do not exist on the source server. */
   readonly deletes: boolean;
-  /** Resolves once the follower has read every change that the server made before the call. */
+  /** Resolves once the replication stream has been read up to the server's position at the time of the call. */
   readonly caughtUp: () => Promise<void>;
   readonly onTrouble: (error: Error) => void;
 }
@@ -46,14 +46,14 @@ interface Unsure {
 
 export class Copier {
   readonly pending = new PendingKeys();
-  /** Maps the name of each rejected key to the reason. The cluster lacks these keys, or has older versions. */
+  /** The keys that the cluster rejected, each with the reason. They are missing or out of date in the cluster. */
   readonly refused = new Map<string, string>();
   copied = 0;
-  /** While paused, no copy begins. */
+  /** While this is true, no new copy starts. */
   isPaused = true;
   readonly #options: CopierOptions;
   readonly #unsure = new Map<number, Unsure>();
-  /** The names of large collections that are in the cluster. */
+  /** The names of the large collections that have already been copied in full. */
   #long = new Set<string>();
   #copying = 0;
   /** The error that currently blocks new copies. */
@@ -64,14 +64,14 @@ export class Copier {
     this.#options = options;
   }
 
-  /** The oldest change that is not copied yet. */
+  /** The replication position and time of the oldest change that has not been copied yet. */
   get oldest(): Pick<Unsure, 'since' | 'sinceMs'> | undefined {
     return [this.pending.oldest, ...this.#unsure.values()]
       .filter((each) => each !== undefined)
       .toSorted((one, other) => one.since.offset - other.since.offset)[0];
   }
 
-  /** Marks databases for a full scan: any key may have changed, or the cluster may have extra keys. */
+  /** Marks databases for a full scan, which looks for extra keys in the cluster. With `isChanged`, all their keys are also copied again. */
   doubt(indexes: Iterable<number>, { isChanged, since }: Omit<Unsure, 'sinceMs'>): void {
     for (const index of indexes) {
       const held = this.#unsure.get(index);
@@ -81,7 +81,7 @@ export class Copier {
     if (isChanged) this.#long = new Set();
   }
 
-  /** Copies until `stop`. Rejects with an error that a retry can't fix. */
+  /** Copies keys until `stop` is called. Rejects on an error that is not retryable. */
   async run(): Promise<void> {
     while (!this.#isStopped) {
       if (this.#copying === 0) {
@@ -101,13 +101,13 @@ export class Copier {
     await this.pause();
   }
 
-  /** Stops starting copies, and waits for the copies in flight. */
+  /** Prevents new copies from starting, and waits for the copies in flight. */
   async pause(): Promise<void> {
     this.isPaused = true;
     while (this.#copying > 0) await sleep(pauseMs);
   }
 
-  /** Forgets the keys that are left to copy. */
+  /** Discards all pending work. */
   clear(): void {
     this.pending.clear();
     this.#unsure.clear();
@@ -159,9 +159,9 @@ export class Copier {
       }
       this.refused.delete(name);
     } catch (error) {
-      // The key belongs to another Redis Cluster shard, whose own follower copies it.
+      // The key belongs to another Redis Cluster shard, and is copied from that shard.
       if (error instanceof KeyElsewhere) return;
-      // A second attempt may work a moment later.
+      // Unavailability is temporary, so retry the key instead of recording it as rejected.
       if (error instanceof KeyUnavailable) throw new CommandFailure(error.message, { cause: error });
       if (!(error instanceof KeyRefused)) throw error;
       this.refuse(name, error.message);
@@ -172,7 +172,8 @@ export class Copier {
     const { server, source, node } = this.#options;
     const { name, elements } = pending;
     const mayRemove = (): Promise<boolean> => this.#mayRemove(key.database);
-    // `#long` is replaced when a database is flushed. Keep the old set, so that this key is not added to the new set.
+    // A database flush replaces `#long`. Capture the current set, so that a copy that started before the flush does not add its key to the
+    // new set.
     const long = this.#long;
     if (elements !== undefined && long.has(name)) {
       const { sender } = node;
@@ -183,8 +184,8 @@ export class Copier {
   }
 
   /**
-   * Whether a key that the server lacks may be deleted in the cluster. False if its database may have been flushed: the full scan then
-   * decides for all keys together.
+   * Whether a key that is missing on the source server may be deleted from the cluster. False if its database may have been flushed,
+   * because the full scan then decides which keys to delete.
    */
   async #mayRemove(database: number): Promise<boolean> {
     await this.#options.caughtUp();
@@ -194,7 +195,8 @@ export class Copier {
   async #copyLibraries(): Promise<void> {
     const { server, node, deletes } = this.#options;
     const dump = await (await server.in(0)).call('FUNCTION', 'DUMP');
-    if (!Buffer.isBuffer(dump)) throw new KeyRefused(dump instanceof RedisError ? dump.message : 'no dump');
+    if (!Buffer.isBuffer(dump))
+      throw new KeyRefused(dump instanceof RedisError ? dump.message : 'unexpected reply to FUNCTION DUMP');
     await node.sender.repeatable(0, 'FUNCTION', 'RESTORE', dump, deletes ? 'FLUSH' : 'REPLACE');
   }
 
@@ -212,7 +214,10 @@ export class Copier {
       if (this.#unsure.get(database) === each) this.#unsure.delete(database);
   }
 
-  /** Waits, and fails over to another node if the node has failed. Rethrows errors that a retry can't fix. */
+  /**
+   * Recovers from an error: pauses briefly, then switches to another cluster node unless the error is a `ConnectionLost`. Rethrows errors
+   * that are not retryable.
+   */
   async recover(error: unknown): Promise<void> {
     if (!(error instanceof CommandFailure) || error instanceof LossUnconfirmed) throw error;
     this.#options.onTrouble(error);

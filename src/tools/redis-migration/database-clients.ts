@@ -1,4 +1,4 @@
-/** Connections to a server, one for each of its databases, opened on demand and reopened when lost. */
+/** Connections to a Redis server, one per database. They are opened on demand and reopened when lost. */
 
 import { formatAddress } from '../../program/address.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
@@ -11,27 +11,24 @@ export class NoSuchDatabase extends Error {}
 export class DatabaseClients implements Disposable {
   readonly #server: RedisServer;
   readonly #clients = new Map<number, Promise<RedisClient>>();
-  /** The `run_id` that the server must have; undefined to accept any. */
+  /** The `run_id` that the server must have; undefined to accept any server process. */
   run: string | undefined;
 
   constructor(server: RedisServer) {
     this.#server = server;
   }
 
-  /**
-   * From now on, connects only to the server process with this `run_id`. A server that was restarted, or replaced, may have lost its
-   * keys.
-   */
+  /** Restricts connections to the server process with this `run_id`, because a restarted or replaced server may have lost its keys. */
   keepTo(run: string): void {
     if (run === this.run) return;
     this[Symbol.dispose]();
     this.run = run;
   }
 
-  /** Rejects with `ConnectionLost` if connecting fails, or with `NoSuchDatabase`. */
+  /** Returns the client for a database. Rejects with `ConnectionLost` if connecting fails, or with `NoSuchDatabase`. */
   async in(database: number): Promise<RedisClient> {
     const held = this.#clients.get(database);
-    // A connection closes after a minute without use.
+    // Discard a connection that has closed, for example after a minute of idleness.
     if (held !== undefined && (await held).isLost && this.#clients.get(database) === held)
       this.#clients.delete(database);
     const client = this.#clients.get(database) ?? this.#open(database);

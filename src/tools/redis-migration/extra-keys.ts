@@ -1,7 +1,7 @@
 /**
- * Keys that a cluster has and the Redis server lacks. Each may be the last copy: the server may have come back empty or with an
- * old snapshot, may have been flushed, or may be a different server. So if there are more of them than replicated deletes can account
- * for, the user must confirm their deletion.
+ * Finds extra keys: keys that exist in the cluster but not on the source Redis server. The cluster may hold their last copy, because the
+ * server may have restarted empty or from an old snapshot, been flushed, or been replaced. So if there are more extra keys than ordinary
+ * deletes can explain, the user must confirm their deletion.
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -12,7 +12,7 @@ import type { NodeClients } from './node-clients.ts';
 import { keyCountOf } from './server-state.ts';
 import { shownKeyOf, type RedisKey } from './store-keys.ts';
 
-/** Continuing would destroy keys that only the cluster has, and the user has not confirmed that. */
+/** Continuing would destroy data that exists only in the cluster, and the user has not passed `--accept-loss`. */
 export class LossUnconfirmed extends CommandFailure {
   constructor(reason: string) {
     super(
@@ -30,14 +30,14 @@ export interface ExtraKeysOptions {
   readonly acceptsLoss: boolean;
 }
 
-/** On later syncs, the number of extra keys that may be deleted without confirmation, as a fraction of the server's keys. */
+/** After the first sync, the maximum extra keys to delete without confirmation, as a fraction of the server's key count. */
 const untoldShareMax = 0.1;
-/** On the first sync, the number of extra keys that may be deleted without confirmation, as a fraction of the server's keys. */
+/** On the first sync, the maximum extra keys to delete without confirmation, as a fraction of the server's key count. */
 const foreignShareMax = 0.01;
 
 export class ExtraKeys {
   readonly #options: ExtraKeysOptions;
-  /** Extra keys by database, for the databases that were searched. */
+  /** The number of extra keys left in each database that was searched. */
   readonly #counts = new Map<number, number>();
 
   constructor(options: ExtraKeysOptions) {
@@ -50,9 +50,11 @@ export class ExtraKeys {
   }
 
   /**
-   * Finds extra keys in some databases, and returns those to delete. `unreadBytes` is the size of the replication stream that the
-   * follower missed. A missed delete command would have contained its key, so extra keys count as explained if their total length is at
-   * most `unreadBytes`. Throws `LossUnconfirmed`.
+   * Finds the extra keys in the given databases, and returns the keys to delete. Throws `LossUnconfirmed` if deleting them needs
+   * confirmation.
+   *
+   * `unreadBytes` is the size of the part of the replication stream that was missed. Each missed delete command contained its key, so
+   * missed deletes can explain the extra keys if the total length of their names is at most `unreadBytes`.
    */
   async find(
     databases: ReadonlySet<number>,
@@ -72,7 +74,7 @@ export class ExtraKeys {
     const [first] = found;
     if (first === undefined) return [];
     if (!deletes) {
-      remark(`${found.length} keys are only in the cluster. They stay, unless you add --delete.`);
+      remark(`${found.length} keys exist only in the cluster. Add --delete to remove them.`);
       return [];
     }
     const left = keyCountOf(await source.sizes());
@@ -80,7 +82,7 @@ export class ExtraKeys {
     const expected = left === 0 ? 0 : Math.max(1, left * share);
     if (acceptsLoss || bytes <= unreadBytes || found.length <= expected) return found;
     throw new LossUnconfirmed(
-      `${name} has ${left} keys, and lacks ${found.length} that the cluster has, such as ${shownKeyOf(first)}.`,
+      `${name} has ${left} keys, but is missing ${found.length} that exist in the cluster, such as ${shownKeyOf(first)}.`,
     );
   }
 }

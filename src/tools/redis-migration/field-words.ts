@@ -1,4 +1,4 @@
-/** Builds the commands that set expiries of hash fields. One command has one expiry. */
+/** Helpers for building commands that set hash field expiries. Each command can set only one expiry time. */
 
 import type { Word } from './resp.ts';
 

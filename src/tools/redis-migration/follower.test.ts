@@ -138,7 +138,10 @@ test('a server that restarts empty causes no deletes without --accept-loss', asy
   server.restart();
   await server.change('SET', 'new', '1');
   await assert.rejects(first.result, lossUnconfirmed);
-  await assert.rejects(following(t, server, cluster).result, /has 1 keys, and lacks 3 that the cluster has/);
+  await assert.rejects(
+    following(t, server, cluster).result,
+    /has 1 keys, but is missing 3 that exist in the cluster/,
+  );
   assert.deepEqual(
     ['a', 'b', 'c', 'new'].map((key) => valueIn(cluster, key)),
     ['1', '1', '1', undefined],
@@ -156,7 +159,10 @@ test('a server that restarts empty overwrites no counter, even without --delete'
   server.restart();
   await server.change('INCR', 'counter');
   await assert.rejects(first.result, lossUnconfirmed);
-  await assert.rejects(following(t, server, cluster, false).result, /come back with 1 keys, and had 3/);
+  await assert.rejects(
+    following(t, server, cluster, false).result,
+    /has 1 keys after reconnecting, but had 3/,
+  );
   assert.equal(valueIn(cluster, 'counter'), '1000');
   const accepting = following(t, server, cluster, false, true);
   await until(() => valueIn(cluster, 'counter') === '1');
@@ -506,11 +512,11 @@ test('both sides are compared key by key, and differences are named', async (t) 
   });
   assert.deepEqual(counts, { equal: 3, different: 5, busy: 0 });
   assert.deepEqual(found, {
-    '"value"': 'it has another value in the cluster',
-    '"missing"': 'the cluster lacks it',
-    '"extra"': 'only the cluster has it',
-    '"type"': 'it has another type in the cluster',
-    '"expiry"': 'it expires at another time in the cluster',
+    '"value"': 'has a different value in the cluster',
+    '"missing"': 'is missing from the cluster',
+    '"extra"': 'exists only in the cluster',
+    '"type"': 'has a different type in the cluster',
+    '"expiry"': 'has a different expiry time in the cluster',
   });
 });
 
@@ -576,7 +582,7 @@ test('following fails if the server was never reached, or refuses replication', 
   };
   const address = { host: '127.0.0.1', port: server.port };
   const login = { password: 'x' };
-  await assert.rejects(follow({ ...options, server: { address, login } }), /refuses AUTH/);
+  await assert.rejects(follow({ ...options, server: { address, login } }), /rejected AUTH/);
   await assert.rejects(
     follow({ ...options, server: { address: { ...address, port: 1 } } }),
     /cannot be reached/,

@@ -1,9 +1,9 @@
 /**
  * Replicates a Redis server into a cluster: first the snapshot, then the current value of every key that changes.
  *
- * The replication stream only says which keys to copy, so a hot key is copied once for many changes. When the stream, a node or
- * this program fails, keys that may have been missed are copied again. The replication position is saved in the cluster, but only after all
- * changes before that position have been copied.
+ * The replication stream is used only to learn which keys to copy, so a hot key is copied once for many changes. After a failure of the
+ * stream, a node or this program, keys that may have been missed are copied again. The replication position is saved in the cluster, but
+ * only after all changes before that position have been copied.
  *
  * The cluster may hold the only remaining copy of the data. So if the server restarts empty or with old data, the follower changes
  * nothing in the cluster until the user confirms.
@@ -38,17 +38,17 @@ import { keyOfName, libraries, nameOfKey, shownKeyOf, shownNameOf, type RedisKey
 
 const pauseMs = 20;
 const retryMsMin = 300;
-/** Maximum backoff. It is long because each attempt makes the server retry a snapshot that has failed. */
+/** Maximum reconnect backoff. It is long because each attempt makes the server generate a new snapshot. */
 const retryMsMax = 10_000;
 const saveEveryMs = 1_000;
 /**
- * The server is polled every second, and counts as silent after this long without a reply. Its silence is then shown as lag, instead of
- * `0.0 s behind`.
+ * The server is polled every second, and is considered unresponsive after this long without a reply. The time since its last reply is then
+ * reported as lag, instead of `0.0 s behind`.
  */
 const silentMsMin = 3_000;
-/** If the cluster rejects more keys than this, the position is no longer saved, and a restart needs a full sync. */
+/** If the cluster rejects more keys than this, the replication position is no longer saved, and a restart needs a full sync. */
 const refusedMax = 1_000;
-/** A server that comes back with less than this fraction of its former key count is assumed to have lost data. */
+/** If the server has less than this fraction of its previous key count after a reconnect, it is assumed to have lost data. */
 const keptShareMin = 0.5;
 const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
 
@@ -57,27 +57,27 @@ export interface FollowOptions extends NodeOptions {
   readonly task: LongTask;
   /** The folder in which the snapshot is kept until it is loaded into the cluster. */
   readonly folder: string;
-  /** Whether to delete keys from the cluster that the server lacks. */
+  /** Whether to delete keys from the cluster if they do not exist on the server. */
   readonly deletes: boolean;
-  /** Continues even if the server lacks more data than its replicated commands account for. */
+  /** Whether to continue even if that may destroy data that exists only in the cluster (`--accept-loss`). */
   readonly acceptsLoss?: boolean;
 }
 
 export interface FollowResult {
   readonly copied: number;
-  /** Keys that the cluster lacks, or has in an older version, with the reason. */
+  /** The keys that the cluster rejected, each with the reason. They are missing or out of date in the cluster. */
   readonly refused: ReadonlyMap<string, string>;
-  /** Keys that only the cluster has, in the databases that were searched. */
+  /** The number of keys that exist only in the cluster, in the databases that were searched. */
   readonly extra: number;
   /** Keys that were copied but are now missing from the cluster. Only a sample of keys is checked. */
   readonly lost: readonly string[];
-  /** Whether all changes of the server have arrived. */
+  /** Whether all changes received from the server have been copied. */
   readonly isWhole: boolean;
-  /** The time for which the server has been silent. */
+  /** How long the server has been unresponsive; 0 if it is responding. */
   readonly silentMs: number;
 }
 
-/** Runs until the task is interrupted. Throws `CommandFailure` if replicating from the server is impossible. */
+/** Replicates until the task is interrupted. Throws `CommandFailure` on an error that is not retryable. */
 export async function follow(options: FollowOptions): Promise<FollowResult> {
   using server = new DatabaseClients(options.server);
   using node = await NodeClients.open(options);
@@ -90,7 +90,9 @@ interface Clocks {
   readonly clusterAheadMs: number;
 }
 
-/** Converts an expiry time from the server's clock to the cluster's clock: 0 for never, and undefined if it has passed. */
+/**
+ * Converts an expiry time from the server's clock to the cluster's clock. Returns 0 for no expiry, and undefined if the time has passed.
+ */
 export function expiryInCluster(expiresAtMs: number, clocks: Clocks, nowMs: number): number | undefined {
   if (expiresAtMs === 0) return 0;
   const hereMs = expiresAtMs - clocks.serverAheadMs;
@@ -112,11 +114,11 @@ class Follower {
   readonly #extra: ExtraKeys;
   readonly #copier: Copier;
   readonly #over = new AbortController();
-  /** The position up to which changes were read. */
+  /** The position up to which the replication stream has been read. */
   #place: FollowedPlace = { id: '', offset: 0, database: 0 };
-  /** The position to resume from, until the cluster has everything before `#place`. */
+  /** The position reached by an earlier run or connection. Replication resumes from it until the initial sync is complete. */
   #former: FollowedPlace | undefined;
-  /** Keys that the cluster lacked when the saved position was read. */
+  /** The sampled keys that were missing from the cluster when the saved position was read; undefined until then. */
   #missing: readonly RedisKey[] | undefined;
   #settled = new SettledChanges();
   /** Whether the initial sync is complete: the snapshot was loaded, or replication resumed from a saved position. */
@@ -129,9 +131,9 @@ class Follower {
   #saving: Promise<void> = Promise.resolve();
   #canSave = true;
   #wasReached = false;
-  /** The last time at which the follower had read all changes of the server. */
+  /** The last time at which the follower was caught up with the server. */
   #heardAtMs = 0;
-  /** The number of keys that the server had at that time. */
+  /** The server's key count at `#heardAtMs`. */
   #serverKeys = 0;
   #trouble = '';
 
@@ -188,7 +190,9 @@ class Follower {
     }
   }
 
-  /** Copies the changes that the server has reported so far. False if something is missing. */
+  /**
+   * Waits until the changes received so far have been copied. Returns false if the initial sync is incomplete or the connection is lost.
+   */
   async #finish(): Promise<boolean> {
     if (!this.#isLoaded) return false;
     if (this.#silentMs === 0)
@@ -202,7 +206,9 @@ class Follower {
     return true;
   }
 
-  /** Samples keys to detect whether the cluster was emptied during replication. The replication stream would not reveal that. */
+  /**
+   * Samples keys and returns any that the cluster has lost, for example by being flushed. The replication stream cannot reveal such a loss.
+   */
   async #lostKeys(): Promise<readonly RedisKey[]> {
     const copier = this.#copier;
     const lostOf = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
@@ -213,7 +219,7 @@ class Follower {
       return missing.filter((key) => !gone.has(key));
     };
     try {
-      // Checks twice: a key that is being created and deleted may look lost once.
+      // Check twice, because a key that is being created and deleted concurrently may appear lost in a single check.
       return await lostOf(await lostOf(await this.#someKeys()));
     } catch (error) {
       // The server may have been shut down after its last change. The check is then skipped.
@@ -242,7 +248,7 @@ class Follower {
     }
   }
 
-  /** Reads changes until the connection is lost. */
+  /** Connects to the server, resumes replication or runs a full sync, and then reads changes until the connection is lost. */
   async #listen(): Promise<void> {
     if (this.#missing === undefined) await this.#readPlace();
     const place = this.#isLoaded ? this.#place : this.#former;
@@ -259,7 +265,7 @@ class Follower {
     await this.#reading;
   }
 
-  /** Reads the position that a previous run saved. It is valid only if no other client has written the same keys. */
+  /** Reads the position that a previous run saved. It is valid only if no other client has written the replicated keys since then. */
   async #readPlace(): Promise<void> {
     const place = await this.#saved.read();
     const sample = place === undefined ? [] : await this.#someKeys();
@@ -277,7 +283,7 @@ class Follower {
     this.#missing = missing;
   }
 
-  /** A sample of keys from each database of the server; all keys of a small database. */
+  /** Returns a sample of keys from each database of the server. For a small database, the sample is all of its keys. */
   async #someKeys(): Promise<readonly RedisKey[]> {
     const found: RedisKey[] = [];
     for (const database of (await this.#source.sizes()).keys())
@@ -288,7 +294,7 @@ class Follower {
     return found;
   }
 
-  /** Resumes from a saved position. False if the cluster has lost keys that were copied up to there. */
+  /** Resumes from a saved position. Returns false if the cluster has lost keys that had already been copied. */
   async #goOn({ refused = [], hasExtra = false }: FollowedPlace): Promise<boolean> {
     const copier = this.#copier;
     await this.#caughtUp();
@@ -297,7 +303,7 @@ class Follower {
       (key) => !copier.isPending(key) && !refused.includes(nameOfKey(key)),
     );
     if ((await this.#source.missing(lost)).length < lost.length) {
-      remark('The cluster no longer has all copied keys: starting a full sync.');
+      remark('The cluster is missing keys that were already copied: starting a full sync.');
       this.#former = undefined;
       return false;
     }
@@ -330,7 +336,7 @@ class Follower {
       unreadBytes,
       isFirst: former === undefined,
     });
-    // From here on, the saved position no longer describes the cluster.
+    // The full sync is about to modify the cluster, which invalidates the saved position.
     this.#former = undefined;
     await this.#saved.delete();
     this.#settled = new SettledChanges();
@@ -338,7 +344,7 @@ class Follower {
     for (const key of extra) copier.pending.add(key, start);
     await this.#load(snapshot);
     if (this.#options.task.isInterrupted) return;
-    remark(`The snapshot is in the cluster, with ${copier.copied} keys. Now following changes.`);
+    remark(`Loaded the snapshot into the cluster (${copier.copied} keys). Now following changes.`);
     this.#beginCopying();
   }
 
@@ -348,11 +354,11 @@ class Follower {
     { run, histories, hasSnapshotOnly }: ServerState,
   ): Promise<void> {
     const { id, wasSetBack = this.#isLoaded && run !== this.#clients.server.run } = former;
-    // A snapshot without this replication id predates the replication stream.
+    // If the server restarted from a snapshot that lacks this replication id, the snapshot predates the whole stream, so its offset is 0.
     const reached = histories.get(id) ?? (wasSetBack && hasSnapshotOnly ? 0 : Infinity);
     const settled = this.#settled.offsetAt(performance.now());
     if (settled <= reached || this.#options.acceptsLoss === true) return;
-    // Save this, so that the next run detects it too.
+    // Record the rollback, so that the next run detects it too.
     await this.#saved.write({ ...former, settled, wasSetBack: true });
     throw new LossUnconfirmed(
       `${this.#name} was rolled back, perhaps to an old snapshot: it lacks the last ${formatBytes(settled - reached)} of changes, which the cluster has.`,
@@ -360,17 +366,19 @@ class Follower {
   }
 
   /**
-   * A server that came back empty starts its counters and lists from scratch, and they would overwrite the only remaining copies, in
-   * the cluster. With `deletes`, the search for extra keys detects that. Without `deletes`, the cluster may have any number of keys of
-   * its own, so this compares the server's key count with its earlier count instead.
+   * Throws `LossUnconfirmed` if the server's key count has dropped sharply. After an empty restart, the server's counters and lists start
+   * from scratch, and would overwrite the only remaining copies in the cluster. With `deletes`, the search for extra keys detects this case
+   * instead. Without `deletes`, extra keys prove nothing, because the cluster may have keys of its own.
    */
   async #checkKeyCount(former: FollowedPlace, { keys, histories }: ServerState): Promise<void> {
     const { deletes, acceptsLoss = false } = this.#options;
     const [had, has] = [this.#serverKeys, keyCountOf(keys)];
     if (deletes || acceptsLoss || histories.has(former.id) || has >= had * keptShareMin) return;
-    // Save this, so that the next run detects it too.
+    // Save the previous key count, so that the next run detects the loss too.
     await this.#saved.write({ ...former, keys: had });
-    throw new LossUnconfirmed(`${this.#name} has come back with ${has} keys, and had ${had}.`);
+    throw new LossUnconfirmed(
+      `${this.#name} may have lost data: it has ${has} keys after reconnecting, but had ${had} before.`,
+    );
   }
 
   async #load(snapshot: ReceivedSnapshot): Promise<void> {
@@ -395,8 +403,8 @@ class Follower {
   }
 
   /**
-   * Yields the snapshot's entries. A key that has expired since is queued for a fresh copy instead, which deletes any older value in
-   * the cluster.
+   * Yields the snapshot's entries. A key that has expired since the snapshot was taken is queued for a fresh copy instead, which deletes
+   * any older value in the cluster.
    */
   async *#entriesOf(bytes: PulledBytes, clocks: Clocks): AsyncGenerator<ImportEntry> {
     const { pending } = this.#copier;
@@ -417,7 +425,7 @@ class Follower {
       }
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
-      remark(`${error.message} So the server is asked for each key.`);
+      remark(`${error.message} Falling back to copying each key from the server.`);
       this.#copier.doubt(allDatabases, { isChanged: true, since: this.#place });
     }
   }
@@ -433,7 +441,7 @@ class Follower {
     this.#reading = this.#read(replication).finally(() => {
       if (this.#replication === replication) this.#replication = undefined;
     });
-    // Callers that await it get the error.
+    // Avoid an unhandled rejection. Code that awaits `#reading` still gets the error.
     this.#reading.catch(() => undefined);
   }
 
@@ -461,7 +469,7 @@ class Follower {
   }
 
   async #catchUp(): Promise<void> {
-    // Calls that come before the query is sent share its reply.
+    // Wait one tick, so that concurrent callers share a single `INFO` request.
     await nextTurn();
     this.#catchingUp = undefined;
     const client = await this.#clients.server.in(0);
@@ -489,7 +497,7 @@ class Follower {
     return silentMs < silentMsMin ? 0 : silentMs;
   }
 
-  /** The position up to which the cluster has everything. */
+  /** The position up to which all changes have been copied to the cluster. */
   get #copiedPlace(): FollowedPlace {
     const { id, offset, database } = this.#place;
     return { id, offset, database, ...this.#copier.oldest?.since };
@@ -531,7 +539,7 @@ class Follower {
     }
   }
 
-  /** Reports an error once, however often it repeats. */
+  /** Prints an error, unless it is the same as the previous error. */
   #tellTrouble({ message }: Error): void {
     if (message !== this.#trouble) remark(`${message} Trying again.`);
     this.#trouble = message;

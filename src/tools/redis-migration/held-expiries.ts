@@ -1,6 +1,6 @@
 /**
- * Suspends key expiry while an append-only file (AOF) is replayed, as Redis does. The file has expiry
- * times that have long passed, but later commands still depend on the key: they extend a session, or increment a counter.
+ * Suspends key expiry while an append-only file (AOF) is replayed, as Redis does. The file may contain expiry times that have long passed,
+ * while later commands still depend on those keys, for example to extend a session or increment a counter.
  *
  * To "hold" an expiry, the import moves it far into the future, and moves it back after the last command. Since it remains an ordinary
  * expiry, `RENAME`, `PERSIST` and other commands handle it correctly, and it survives an interrupted import. All expiries of hash
@@ -13,9 +13,12 @@ import { fieldWords, groupedByExpiry } from './field-words.ts';
 import type { RedisReply, Word } from './resp.ts';
 import { isStorable, nameOfKey, type RedisKey } from './store-keys.ts';
 
-/** A thousand years: no application sets so distant an expiry. */
+/** How far a held expiry is moved: a thousand years, which is beyond any expiry that an application sets. */
 const movedByMs = 1_000 * 365 * 24 * 3_600_000;
-/** Only expiries within this time are held. Later ones outlast most imports, and leaving them alone saves commands. */
+/**
+ * A key's expiry is held only if it is less than this far in the future. Later expiries outlast most imports, and skipping them saves
+ * commands.
+ */
 const heldWithinMs = 3_600_000;
 
 const fieldsAtOnce = 1_000;
@@ -23,7 +26,7 @@ const fieldsAtOnce = 1_000;
 type Send = (database: number, ...words: readonly Word[]) => Promise<RedisReply>;
 
 export class HeldExpiries {
-  /** Keys that may have a held expiry, by their names. */
+  /** Keys that may have a held expiry, indexed by `nameOfKey`. */
   readonly #keys = new Map<string, RedisKey>();
   /** Keys that may have fields with a held expiry. */
   readonly #hashes = new Map<string, RedisKey>();
@@ -60,7 +63,7 @@ export class HeldExpiries {
     return heldMs === givenMs ? words : words.with(instant.at, Buffer.from(String(heldMs / instant.unitMs)));
   }
 
-  /** Restores the original expiries of all keys, which deletes the expired keys. It is idempotent. */
+  /** Restores the original expiries of all keys, which deletes the keys that have expired. This is idempotent. */
   async release(send: Send): Promise<void> {
     await forEachAtOnce([...this.#hashes.values()], (key) => releaseFields(send, key));
     await forEachAtOnce([...this.#keys.values()], async ({ database, key }) => {
@@ -69,7 +72,10 @@ export class HeldExpiries {
     });
   }
 
-  /** Once one expiry of a key is held, all of its later expiries are held too, so that `GT` and `LT` compare two moved times. */
+  /**
+   * Returns the expiry time to store. Once a key's expiry has been held, all expiries set on it afterwards are held too, so that `GT` and
+   * `LT` compare two moved times.
+   */
   #held(key: RedisKey, expiresAtMs: number): number {
     if (!isMovable(expiresAtMs)) return expiresAtMs;
     if (expiresAtMs < Date.now() + heldWithinMs) note(this.#keys, key);
@@ -85,7 +91,7 @@ export class HeldExpiries {
 
 function note(noted: Map<string, RedisKey>, { database, key }: RedisKey): void {
   if (noted.has(nameOfKey({ database, key }))) return;
-  // Copy the name, so that it does not keep its whole chunk of the file in memory.
+  // Copy the key, because a slice would keep its whole chunk of the file in memory.
   const own = { database, key: Buffer.from(key) };
   if (isStorable(own)) noted.set(nameOfKey(own), own);
 }

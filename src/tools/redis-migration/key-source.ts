@@ -17,7 +17,7 @@ import type { CommandSender } from './sent-commands.ts';
 import { stateIn } from './server-state.ts';
 import { storeKeyOf, type RedisKey } from './store-keys.ts';
 
-/** The answer of `PTTL` for a missing key. */
+/** The reply to `PTTL` for a missing key. */
 const hasGone = -2;
 
 export class KeySource {
@@ -29,12 +29,12 @@ export class KeySource {
     [this.#server, this.#wallNow] = [server, wallNow];
   }
 
-  /** The number of keys in each database that has any. */
+  /** The number of keys in each non-empty database. */
   async sizes(): Promise<ReadonlyMap<number, number>> {
     return stateIn(String(await (await this.#server.in(0)).ask('INFO', 'keyspace'))).keys;
   }
 
-  /** The keys that the server lacks. Keys that belong to another server of a Redis Cluster are left out. */
+  /** Returns the given keys that do not exist on the server. Keys that belong to another Redis Cluster shard are excluded. */
   async missing(keys: readonly RedisKey[]): Promise<readonly RedisKey[]> {
     const areMissing = await Promise.all(keys.map((key) => this.#isMissing(key)));
     return keys.filter((_, index) => areMissing[index]);
@@ -51,8 +51,8 @@ export class KeySource {
   }
 
   /**
-   * Reads a key; `value` is undefined if the server lacks it. Throws `KeyElsewhere`, or `StoreError` for a value that this store can't
-   * hold.
+   * Reads a key; `value` is undefined if the key does not exist. Throws `KeyElsewhere` if it belongs to another Redis Cluster shard, or
+   * `StoreError` if mini-dynamo does not support the value.
    */
   async read({ database, key }: RedisKey): Promise<KeyVersion> {
     const stored = storeKeyOf({ database, key });
@@ -72,7 +72,7 @@ export class KeySource {
 export interface KeyCopying {
   readonly source: KeySource;
   readonly node: { readonly client: RetryingClient; readonly sender: CommandSender };
-  /** Whether a key that the server lacks may be deleted in the cluster. */
+  /** Whether a key that is missing on the source server may be deleted from the cluster. */
   readonly mayRemove: () => Promise<boolean>;
 }
 

@@ -1,4 +1,4 @@
-/** The HTTP and Redis clients for one node of a cluster, with failover to another node when it stops responding. */
+/** The HTTP and Redis clients for one node of a cluster. They fail over to another node when that node stops responding. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -8,16 +8,16 @@ import { DatabaseClients } from './database-clients.ts';
 import { ServerBusy, type RedisServer } from './redis-client.ts';
 import { CommandSender } from './sent-commands.ts';
 
-/** How long to retry at one node before failing over. */
+/** The default time to keep retrying on one node before failing over. */
 const giveUpAfterMsDefault = 5_000;
 const retryMs = 300;
-/** Give up after about half a minute if no node answers. */
+/** Maximum attempts per request. If no node responds, they take about 30 s. */
 const triesMax = 100;
 
 export interface NodeOptions {
-  /** Finds a node that answers; called again when that node stops responding. */
+  /** Finds a responsive node. It is called again when that node stops responding. */
   readonly findNode: () => Promise<RedisServer>;
-  /** How long to retry at one node. */
+  /** How long to keep retrying on one node before failing over. */
   readonly giveUpAfterMs?: number;
 }
 
@@ -35,12 +35,12 @@ export class NodeClients implements Disposable {
     [this.client, this.sender, this.databases] = this.#clientsOf(node);
   }
 
-  /** Rejects if the node doesn't answer: the address may be wrong. */
+  /** Connects to a node. Rejects instead of failing over if the node does not respond, since the address may be wrong. */
   static async open(options: NodeOptions): Promise<NodeClients> {
     const clients = new NodeClients(options, await options.findNode());
     try {
       await clients.databases.in(0);
-      // If the node needs a login, this request fails with advice on how to log in.
+      // Fail early if the node requires authentication: this request's error explains how to supply credentials.
       await clients.client.send({ method: 'GET', path: '/keys?limit=1' });
       clients.clockAheadMs = await clients.databases.aheadMs();
       return clients;
@@ -50,7 +50,7 @@ export class NodeClients implements Disposable {
     }
   }
 
-  /** Fails over to another node if one responds. Requests in flight at the former node fail. */
+  /** Fails over to another node, if any responds. Requests in flight to the previous node fail. */
   async move(): Promise<void> {
     await (this.#moving ??= this.#move().finally(() => (this.#moving = undefined)));
   }

@@ -11,7 +11,7 @@ import { isStreamType } from '../../frontends/redis/keys/dumped-stream.ts';
 import { lengthIn, stringBytesIn } from '../../frontends/redis/keys/dumped-words.ts';
 import type { PulledBytes } from './pulled-bytes.ts';
 
-/** The layouts of values, by the codes of their types. */
+/** The layout of each value type, by RDB type code. */
 const layouts: ReadonlyMap<number, string> = new Map([
   [0, 's'],
   [1, '*s'],
@@ -36,27 +36,27 @@ const passers: Readonly<Record<string, Pass>> = {
   n: async (bytes) => void (await bytes.read(lengthIn)),
   f: async (bytes) => {
     const length = await bytes.read((reader) => reader.byte());
-    // The three highest lengths stand for NaN and the infinities.
+    // The length bytes 253 to 255 encode NaN and the infinities, and no text follows them.
     if (length < 0xfd) await bytes.pass(length);
   },
   v: async (bytes) => {
     for (let kind = await bytes.read(lengthIn); kind !== 0; kind = await bytes.read(lengthIn)) {
       const layout = ['', 'n', 'n', '4', '8', 's'][kind];
-      if (layout === undefined) throw new RangeError('data of a module of an unknown kind');
+      if (layout === undefined) throw new RangeError('unknown opcode in module data');
       await pass(bytes, layout);
     }
   },
   a: async (bytes) => {
     await pass(bytes, 'n');
     const layout = ['s', '8', '8', 's'][await bytes.read(lengthIn)];
-    if (layout === undefined) throw new RangeError('an element of an array of an unknown kind');
+    if (layout === undefined) throw new RangeError('unknown array element type');
     await pass(bytes, layout);
   },
 };
 
 const arrayType = 28;
 
-/** Skips a value. Throws `RangeError` for a type that isn't known. */
+/** Skips a value. Throws `RangeError` for an unknown type. */
 export async function passValue(bytes: PulledBytes, type: number): Promise<void> {
   if (type === arrayType) {
     const count = await bytes.read(lengthIn);
@@ -80,7 +80,7 @@ export function isKnownType(type: number): boolean {
 
 function layoutOf(type: number): string {
   const layout = isStreamType(type) ? '*ss' : layouts.get(type);
-  if (layout === undefined) throw new RangeError(`a value of the unknown type ${type}`);
+  if (layout === undefined) throw new RangeError(`unknown value type ${type}`);
   return layout;
 }
 

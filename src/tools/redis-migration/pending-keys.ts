@@ -1,13 +1,13 @@
 /**
- * The queue of keys that have changed on a server since they were copied. Only the position of a key's first change is kept,
- * because a copy reads the current value. After a copy, the key waits for as long as the copy took, so that a large, hot list
- * leaves most of the time to other keys.
+ * The queue of keys that have changed on the source server since they were last copied. Only the stream position of a key's first change is
+ * stored, because a copy always reads the current value. After a copy, the key is not copied again for as long as that copy took, so that a
+ * large, hot list cannot starve other keys.
  */
 
 import { joinedElements, type ChangedElements } from './changed-elements.ts';
 import { nameOfKey, type CopiedKey, type RedisKey } from './store-keys.ts';
 
-/** A position in the replication stream, and the database of the next command. */
+/** A position in the replication stream, and the database that is selected at that position. */
 export interface StreamPlace {
   readonly offset: number;
   readonly database: number;
@@ -50,12 +50,12 @@ export class PendingKeys {
     return this.#waiting.has(name) || this.#copying.has(name);
   }
 
-  /** Without `elements` the whole key may have changed. */
+  /** Queues a changed key. If `elements` is omitted, the whole key will be copied. */
   add(key: CopiedKey, since: StreamPlace, elements?: ChangedElements): void {
     this.#join({ name: nameOfKey(key), key, elements, since, sinceMs: performance.now() });
   }
 
-  /** The next key to copy. The caller must then call `done` or `putBack`. */
+  /** Dequeues the next key that is ready to be copied. The caller must then call `done` or `putBack`. */
   take(nowMs: number): PendingKey | undefined {
     for (const pending of this.#waiting.values()) {
       const { name } = pending;
@@ -79,7 +79,7 @@ export class PendingKeys {
     this.#join(pending);
   }
 
-  /** Forgets the waiting keys. */
+  /** Discards the queued keys. */
   clear(): void {
     this.#waiting.clear();
     this.#restsUntilMs.clear();

@@ -1,6 +1,7 @@
 /**
- * An incremental reader for a file or connection. A parser function reads as if all bytes were buffered, and is called again with
- * more bytes if it runs out. So only the piece that is being parsed has to be in memory.
+ * An incremental reader for a file or connection. The input is parsed in pieces, such as one command or one list item. A parser function
+ * reads a piece as if all bytes were buffered; if it runs out of bytes, it is called again once more have arrived. So only the current
+ * piece has to be in memory.
  */
 
 import { Crc64 } from '../../frontends/redis/keys/crc64.ts';
@@ -8,15 +9,15 @@ import { DumpEnds, DumpReader } from '../../frontends/redis/keys/packed-lists.ts
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 
-/** The largest piece of a file, such as an item of a list: this store holds no larger value. */
+/** Maximum size of a piece of a file. mini-dynamo could not store a larger value anyway. */
 const pieceBytesMax = storageLimits.valueBytesCeiling + 1024;
-/** The largest reply from a server. A Redis string, and therefore its `DUMP`, can have up to 512 MiB. */
+/** Maximum size of a reply from a server. A Redis string, and therefore its `DUMP`, can be up to 512 MiB. */
 const answerBytesMax = 513 * 1024 * 1024;
 
-/** A piece is too large to keep in memory. The reading position stays before the piece. */
+/** A piece is too large to hold in memory. The read position remains at the start of the piece. */
 export class PieceTooLong extends CommandFailure {}
 
-/** The input ends within a piece. */
+/** The input ended in the middle of a piece. */
 export class InputEnds extends CommandFailure {}
 
 export class PulledBytes {
@@ -27,7 +28,7 @@ export class PulledBytes {
   /** The offset in the input at which the buffer of `#reader` starts. */
   #bytesBefore = 0;
 
-  /** A live source, such as a connection, may send nothing more until it gets a reply, so it is not read ahead. */
+  /** `isLive` disables read-ahead. Set it for a connection, whose peer may send nothing more until it gets a reply. */
   constructor(source: AsyncIterable<Buffer>, { isLive = false } = {}) {
     this.#source = source[Symbol.asyncIterator]();
     this.#isLive = isLive;
@@ -52,7 +53,7 @@ export class PulledBytes {
     }
   }
 
-  /** Yields this many bytes, as they arrive. */
+  /** Yields the next `bytes` bytes as they arrive. */
   async *take(bytes: number): AsyncGenerator<Buffer> {
     for (let left = bytes; left > 0;) {
       const there = this.#reader.bytes.length - this.#reader.at;
@@ -65,12 +66,12 @@ export class PulledBytes {
     }
   }
 
-  /** Skips this many bytes. */
+  /** Skips the next `bytes` bytes. */
   async pass(bytes: number): Promise<void> {
     for await (const _ of this.take(bytes));
   }
 
-  /** Whether the source has ended. */
+  /** Whether all input has been consumed. */
   async isAtEnd(): Promise<boolean> {
     if (this.#reader.at < this.#reader.bytes.length) return false;
     const next = await this.#source.next();
@@ -80,7 +81,7 @@ export class PulledBytes {
     return false;
   }
 
-  /** Begins a checksum of all that is read from here on. */
+  /** Starts a checksum over the bytes that are read from now on. */
   beginChecksum(): void {
     this.#forget();
     this.#checksum = new Crc64();
@@ -108,11 +109,11 @@ export class PulledBytes {
     const kept = this.#forget();
     if (!(kept.length + missingBytes <= bytesMax)) {
       throw new PieceTooLong(
-        `The input is corrupt, or has a piece of more than ${bytesMax} bytes, after byte ${this.position}.`,
+        `The input is corrupt after byte ${this.position}, or the next item is larger than ${bytesMax} bytes.`,
       );
     }
     const parts = [kept];
-    // Double the buffer, so that a large piece is not parsed again too often.
+    // At least double the buffer, to limit how often a large piece is parsed again.
     const wanted = this.#isLive ? missingBytes : Math.max(missingBytes, kept.length);
     let fetched = 0;
     while (fetched < wanted) {
@@ -124,7 +125,7 @@ export class PulledBytes {
     if (fetched < missingBytes) {
       const end = this.position + kept.length + fetched;
       throw new InputEnds(
-        this.#isLive ? 'The connection was closed.' : `The input is cut off: it ends after ${end} bytes.`,
+        this.#isLive ? 'The connection was closed.' : `The input is truncated: it ends after ${end} bytes.`,
       );
     }
     this.#reader = new DumpReader(Buffer.concat(parts));

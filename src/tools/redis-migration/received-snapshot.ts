@@ -1,6 +1,6 @@
 /**
- * Spools the RDB snapshot of a server to a temporary file, because the server does not wait for the cluster to load it. The file
- * holds all values, so it is unlinked as soon as it is open: however this process exits, the system removes it.
+ * Spools the RDB snapshot of a server to a temporary file, because the server does not wait for the cluster to load it. The file contains
+ * all user data, so it is unlinked as soon as it is open. The OS then removes it even if this process crashes.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -40,12 +40,12 @@ export class ReceivedSnapshot implements AsyncDisposable {
     }
   }
 
-  /** The fraction that was read, from 0 to 1. */
+  /** The fraction of the snapshot that has been read, from 0 to 1. */
   get share(): number {
     return this.#bytes === 0 ? 1 : this.#read / this.#bytes;
   }
 
-  /** The whole snapshot, from its first byte. */
+  /** Yields the whole snapshot from the start. */
   async *chunks(): AsyncGenerator<Buffer> {
     this.#read = 0;
     while (this.#read < this.#bytes) {

@@ -11,7 +11,7 @@ import { PulledBytes } from './pulled-bytes.ts';
 import { bytesOfCommand, RedisError, replyIn, type RedisReply, type Word } from './resp.ts';
 
 interface Login {
-  /** Servers before Redis 6 have no users, and take a password alone. */
+  /** The user name. It is optional, because servers before Redis 6 authenticate with only a password. */
   readonly name?: string | undefined;
   readonly password: string;
 }
@@ -21,16 +21,16 @@ export interface RedisServer {
   readonly login?: Login | undefined;
 }
 
-/** A server that sends nothing for this long counts as dead. A Redis master pings its replicas every ten seconds. */
+/** A server that sends nothing for this long is considered dead. A Redis master pings its replicas every ten seconds. */
 const silenceMsMax = 60_000;
 
 /** The connection failed or was lost. Commands that got no reply may still have been executed. */
 export class ConnectionLost extends CommandFailure {}
 
-/** The server is temporarily unable to answer; a retry may succeed. */
+/** The server is temporarily unavailable; a retry may succeed. */
 export class ServerBusy extends ConnectionLost {}
 
-/** Another server of a Redis Cluster has the key. */
+/** The key belongs to another Redis Cluster shard (`MOVED` or `ASK`). */
 export class KeyElsewhere extends CommandFailure {}
 
 export class RedisClient implements Disposable {
@@ -44,14 +44,14 @@ export class RedisClient implements Disposable {
   private constructor(socket: Socket, name: string) {
     this.#socket = socket;
     this.#name = name;
-    // An idle connection is closed.
+    // Close the connection when it is idle.
     socket.setNoDelay(true).setTimeout(silenceMsMax, () => socket.destroy());
     // The error surfaces when `bytes` is read.
     socket.on('error', () => undefined);
     this.bytes = new PulledBytes(this.#chunks(), { isLive: true });
   }
 
-  /** Throws `ConnectionLost`, or `UsageFailure` if the login is refused. */
+  /** Connects and authenticates. Throws `ConnectionLost`, or `UsageFailure` if the credentials are rejected. */
   static async connect({ address, login }: RedisServer): Promise<RedisClient> {
     const name = formatAddress(address);
     const client = new RedisClient(await socketTo(address, name), name);
@@ -75,12 +75,12 @@ export class RedisClient implements Disposable {
     return this.#socket.destroyed;
   }
 
-  /** Sends a command without waiting for an answer. */
+  /** Sends a command without waiting for a reply. */
   send(...words: readonly Word[]): void {
     this.#socket.write(bytesOfCommand(words));
   }
 
-  /** Error replies are returned, not thrown. Throws `ConnectionLost`. */
+  /** Sends a command and returns its reply. An error reply is returned, not thrown. Throws `ConnectionLost` if the connection fails. */
   async call(...words: readonly Word[]): Promise<RedisReply> {
     this.send(...words);
     const reply = new Promise<RedisReply>((resolve, reject) => this.#waiting.push({ resolve, reject }));
@@ -88,12 +88,15 @@ export class RedisClient implements Disposable {
     return await reply;
   }
 
-  /** Like `call`, but throws for an error: `ServerBusy` for a temporary one, `KeyElsewhere`, or `UsageFailure`. */
+  /**
+   * Like `call`, but throws on an error reply: `ServerBusy` for a transient error, `KeyElsewhere` for a redirect, and `UsageFailure`
+   * otherwise.
+   */
   async ask(...words: readonly Word[]): Promise<Exclude<RedisReply, RedisError>> {
     const reply = await this.call(...words);
     if (!(reply instanceof RedisError)) return reply;
     const isPassing = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|NOT_READY|NOQUORUM)\b/.test(reply.message);
-    const text = `${this.#name} refuses ${String(words[0])}: ${reply.message}`;
+    const text = `${this.#name} rejected ${String(words[0])}: ${reply.message}`;
     if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyElsewhere(text);
     throw isPassing ? new ServerBusy(text) : new UsageFailure(text);
   }
@@ -114,7 +117,7 @@ export class RedisClient implements Disposable {
       this.#socket.destroy();
       const isForeign = error instanceof RangeError;
       const reason = isForeign
-        ? new CommandFailure(`${this.#name} does not speak the protocol of Redis.`)
+        ? new CommandFailure(`${this.#name} does not speak the Redis protocol.`)
         : error;
       for (const { reject } of this.#waiting.splice(0)) reject(reason);
     } finally {
@@ -146,9 +149,9 @@ export class RedisClient implements Disposable {
 function socketTo(address: Address, name: string): Promise<Socket> {
   const { host, port, tls } = address;
   return new Promise((resolve, reject) => {
-    // Not a static `import`, which would load more built-in modules than needed (see `node-client.ts`).
+    // Loaded lazily, because a static `import` would load more built-in modules than needed (see `node-client.ts`).
     const { connect, isIP } = process.getBuiltinModule('node:net');
-    // SNI takes host names only, not IP addresses (RFC 6066, §3).
+    // SNI allows only host names, not IP addresses (RFC 6066, §3).
     const named = isIP(host) === 0 ? { servername: host } : {};
     const socket =
       tls === undefined

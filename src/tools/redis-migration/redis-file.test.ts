@@ -91,7 +91,7 @@ test('commands that the store does not take are named with their key, and the ot
   const [database, unknown, type] = faults.toSorted();
   assert.match(database ?? '', /^LPUSH "a": WRONGTYPE/);
   assert.match(unknown ?? '', /^NOSUCH "c": ERR unknown command/);
-  assert.match(type ?? '', /^SET "b" of database 99: there are 16 databases/);
+  assert.match(type ?? '', /^SET "b" in database 99: only databases 0 to 15 are supported/);
   assert.deepEqual([...harness.node.records.keys()], ['a', 'd']);
 });
 
@@ -107,9 +107,9 @@ test('the complete commands of a truncated file run, but nothing of an incomplet
   const commands = file('SET a 1', 'MULTI', 'SET b 2', 'SET c 3', 'EXEC');
   const lastBytes = file('EXEC').length;
   for (const [left, fault] of [
-    [commands.subarray(0, -3), 'it is cut off within a command of a transaction'],
-    [commands.subarray(0, -lastBytes), 'it is cut off within a transaction'],
-    [file('SET a 1', 'SET d 4').subarray(0, -3), 'it is cut off within a command'],
+    [commands.subarray(0, -3), 'truncated in the middle of a command of a transaction'],
+    [commands.subarray(0, -lastBytes), 'truncated in the middle of a transaction'],
+    [file('SET a 1', 'SET d 4').subarray(0, -3), 'truncated in the middle of a command'],
   ] as const) {
     const { failure, counts, next } = await imported(harness, left);
     assert.deepEqual([failure, counts.written, counts.refused, next], [undefined, 1, 1, undefined]);
@@ -224,7 +224,7 @@ test('held expiries are released by a resumed import, and before corrupt command
 test('a corrupt command aborts the import, after the preceding commands have run', async (t) => {
   const harness = await start(t);
   const damaged = await imported(harness, Buffer.concat([file('SET a 1', 'SET b 2'), Buffer.from('*x\r\n')]));
-  assert.match(damaged.failure?.message ?? '', /corrupt after byte 54: "\*x" in the place of a command/);
+  assert.match(damaged.failure?.message ?? '', /corrupt after byte 54: expected a command, got "\*x"/);
   assert.deepEqual([...harness.node.records.keys()], ['a', 'b']);
 });
 
@@ -243,7 +243,7 @@ test('an end mark or another snapshot may follow a snapshot, and anything else i
   assert.deepEqual(faults, []);
   await imported(harness, Buffer.concat([snapshot('d'), Buffer.from('<html>')]));
   assert.deepEqual(faults, [
-    'The end of the input: 6 bytes after the snapshot are not commands, and are left out',
+    'The end of the input: 6 bytes after the snapshot were skipped because they are not commands',
   ]);
   assert.deepEqual([...harness.node.records.keys()], ['a', 'b', 'c', 'd']);
 });
@@ -256,6 +256,6 @@ test('supported values are imported, however many values are unsupported', async
   const bytes = Buffer.concat([whole.subarray(0, 9), ...arrays, whole.subarray(9, -9), later]);
   const { counts, failure } = await imported(harness, bytes);
   assert.deepEqual([counts.written, counts.refused, failure], [1, 51, undefined]);
-  assert.match(faults.at(-1) ?? '', /"l" has the type 99 of a newer server/);
+  assert.match(faults.at(-1) ?? '', /"l" has value type 99, which comes from a newer server/);
   assert.deepEqual([...harness.node.records.keys()], ['b']);
 });

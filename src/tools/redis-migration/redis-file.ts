@@ -1,6 +1,6 @@
 /**
- * Imports the persistence files of Redis and Valkey: a snapshot (`dump.rdb`), commands (`appendonly.aof`), or commands after a
- * snapshot. A directory `appendonlydir` holds the snapshot and the commands in separate files (append-only-folder.ts).
+ * Imports the persistence files of Redis and Valkey: an RDB snapshot (`dump.rdb`), or an append-only file (`appendonly.aof`) with or
+ * without an RDB preamble. An `appendonlydir` folder holds the snapshot and the commands in separate files (append-only-folder.ts).
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -13,7 +13,7 @@ import { entryLeftOut, type CommandSender } from './sent-commands.ts';
 import { snapshotEntries, UnknownValue, type SnapshotEntry, type SnapshotLibrary } from './snapshot.ts';
 import { shownKeyOf, versionOfEntry } from './store-keys.ts';
 
-/** Maximum length of a library's first line, which names the library in messages. */
+/** Error messages identify a function library by the first line of its code, truncated to this length. */
 const nameBytesMax = 200;
 
 /** Whether a file that begins with these bytes is an RDB snapshot or a file of commands. */
@@ -23,13 +23,13 @@ export function isOfRedis(start: Uint8Array): boolean {
 
 interface RedisFileOptions {
   readonly sender: CommandSender;
-  /** Shared by all passes over a file. */
+  /** The expiries that are deferred until the end of the import. All passes over a file share this object. */
   readonly expiries: HeldExpiries;
 }
 
 /**
- * Yields the import entries of a file. An unreadable tail becomes an entry that reports it. The last entry applies the expiries that
- * were deferred during the import.
+ * Yields the import entries of a file. If the end of the file is unreadable, an entry reports that as an error. The last entry applies the
+ * expiries that were deferred during the import.
  */
 export async function* entriesOfRedis(
   chunks: Chunks,
@@ -49,9 +49,14 @@ export async function* entriesOfRedis(
   const { sender, expiries } = options;
   if (!expiries.isEmpty) {
     const run = (): Promise<void> => expiries.release((...words) => sender.repeatable(...words));
-    // If the input is corrupt, don't use up the next entry number: an import of an intact copy would resume from that entry.
+    // If the input is corrupt, reuse the last entry number. Otherwise an import that is resumed with an intact copy would skip an entry.
     if (damage === undefined) number++;
-    yield { number, bytes: 0, name: () => 'The expiries', read: () => ({ key: undefined, run }) };
+    yield {
+      number,
+      bytes: 0,
+      name: () => 'Applying the deferred expiries',
+      read: () => ({ key: undefined, run }),
+    };
   }
   if (damage !== undefined) throw damage;
 }
@@ -85,9 +90,12 @@ async function* entriesIn(
     while (!(await bytes.isAtEnd()))
       await bytes.read((reader) => reader.take(reader.bytes.length - reader.at));
     const left = bytes.position - from;
-    // A server that sent the snapshot without knowing its length has appended an EOF marker.
+    // A snapshot from a diskless sync is followed by an EOF marker, which is not an error.
     if (left !== endMarkBytes)
-      yield entryLeftOut(number, `${left} bytes after the snapshot are not commands, and are left out`);
+      yield entryLeftOut(
+        number,
+        `${left} bytes after the snapshot were skipped because they are not commands`,
+      );
   }
 }
 

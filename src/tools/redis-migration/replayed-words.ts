@@ -1,6 +1,6 @@
 /**
- * Rewrites append-only file (AOF) commands that this store would reject into equivalent commands that it supports.
- * A server logs a command only if it took effect, so the command's conditions can be dropped on replay.
+ * Rewrites append-only file (AOF) commands that mini-dynamo would reject into equivalent commands that it supports. A server logs a command
+ * only if it took effect, so the command's conditions can be dropped on replay.
  */
 
 import { optionOf, type Words } from '../../frontends/redis/command-words.ts';
@@ -20,7 +20,10 @@ export function replayedWords(words: Words): readonly Words[] {
   }
 }
 
-/** The options of `XADD` and `XTRIM`, each with its number of arguments. A threshold may have `=` or `~` as an extra argument. */
+/**
+ * The options of `XADD` and `XTRIM`, each with its length in arguments, including the option name. A `=` or `~` before a threshold adds
+ * one.
+ */
 const streamOptions = new Map([
   ...['nomkstream', 'keepref', 'delref', 'acked'].map((name) => [name, 1] as const),
   ...['maxlen', 'minid', 'limit', 'idmpauto'].map((name) => [name, 2] as const),
@@ -28,8 +31,8 @@ const streamOptions = new Map([
 ]);
 
 /**
- * Removes `IDMP` and `IDMPAUTO`, which deduplicate a producer's entries. Removes `LIMIT` if the threshold is exact (`=`): a server logs
- * an approximate (`~`) trim as the exact trim that it performed, and ignores `LIMIT` on replay.
+ * Removes the unsupported options `IDMP` and `IDMPAUTO`, which deduplicate a producer's entries. Also removes `LIMIT` if the threshold is
+ * exact (`=`), because Redis logs an approximate (`~`) trim as the exact trim that it performed, and ignores `LIMIT` on replay.
  */
 function withoutStreamOptions(words: Words): Words {
   const options: Words[] = [];
@@ -45,13 +48,13 @@ function withoutStreamOptions(words: Words): Words {
   return [...words.slice(0, 2), ...kept.flat(), ...words.slice(at)];
 }
 
-/** Removes the conditions `IFDEQ` and `IFDNE`, which compare a digest that this store does not compute. */
+/** Removes the conditions `IFDEQ` and `IFDNE`, which compare a digest that mini-dynamo does not compute. */
 function withoutDigest(words: Words): Words {
   const at = words.findIndex((word, index) => index > 2 && /^if(?:d?eq|d?ne)$/.test(optionOf(word)));
   return optionOf(words[at]).startsWith('ifd') ? words.toSpliced(at, 2) : words;
 }
 
-/** A `SET` for each key of `MSETEX`, so that each key's expiry can be deferred separately (held-expiries.ts). */
+/** Splits `MSETEX` into one `SET` per key, so that each key's expiry can be deferred separately (held-expiries.ts). */
 function setsOf(words: Words): readonly Words[] {
   const count = Number(words[1]);
   if (!Number.isInteger(count) || count < 1 || 2 + 2 * count > words.length) return [words];

@@ -1,8 +1,9 @@
 /**
- * A client of the replication stream of a Redis or Valkey server. `PSYNC` replies with a snapshot and every later command, or with
- * the commands after the replica's last position. A position (`Place`) is a byte offset in that stream.
+ * A client of the replication stream of a Redis or Valkey server. The server replies to `PSYNC` with either a snapshot and every later
+ * command (full resync), or only the commands after the replica's last position (partial resync). A position (`Place`) is a byte offset in
+ * that stream.
  *
- * https://redis.io/docs/latest/operate/oss_and_stack/management/replication/ describes it.
+ * See https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -11,7 +12,7 @@ import { commandIn, lineIn } from './resp.ts';
 import { stateIn, type ServerState } from './server-state.ts';
 
 export interface Place {
-  /** The replication id, which a promoted replica continues after a failover. */
+  /** The replication id. After a failover, the promoted replica still accepts it. */
   readonly id: string;
   readonly offset: number;
 }
@@ -23,8 +24,8 @@ export interface Change {
 }
 
 /**
- * Valkey refuses to send a snapshot to a replica whose version does not support all data types in it. So claim the latest version;
- * unsupported values are reported later.
+ * The version reported to the server. Valkey refuses to send a snapshot to a replica whose version does not support all of its data types,
+ * so this is the highest possible version. Unsupported values are reported when the snapshot is parsed.
  */
 const latestVersion = '255.255.255';
 const acknowledgeEveryMs = 1_000;
@@ -55,13 +56,16 @@ export class Replication implements Disposable {
     if (isContinued) this.#begin();
   }
 
-  /** Throws `ConnectionLost`, or `CommandFailure` if the server refuses replication. Aborting the signal closes the connection. */
+  /**
+   * Connects and sends `PSYNC`. Throws `ConnectionLost`, or `CommandFailure` if the server refuses replication. Aborting the signal closes
+   * the connection.
+   */
   static async open(server: RedisServer, from: Place | undefined, signal: AbortSignal): Promise<Replication> {
     const client = await RedisClient.connect(server);
     client.endWith(signal);
     try {
       const state = stateIn(String(await client.ask('INFO')));
-      // Redis refuses the `version` option, but only after it has applied the other options.
+      // Ignore the reply: Redis rejects the `version` option, but only after it has applied the other options.
       await client.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'version', latestVersion);
       client.send('PSYNC', from?.id ?? '?', String(from === undefined ? -1 : from.offset + 1));
       const [kind, id = from?.id ?? '', offset] = (await answerOf(client)).split(' ');
@@ -69,7 +73,7 @@ export class Replication implements Disposable {
         return new Replication(client, { id, offset: Number(offset) }, { isContinued: false, state });
       if (kind === '+CONTINUE' && from !== undefined)
         return new Replication(client, { id, offset: from.offset }, { isContinued: true, state });
-      throw new CommandFailure('The server sent an unexpected reply to PSYNC, so it cannot be followed.');
+      throw new CommandFailure('The server sent an unexpected reply to PSYNC, so replication cannot start.');
     } catch (error) {
       client[Symbol.dispose]();
       throw error;
@@ -80,7 +84,10 @@ export class Replication implements Disposable {
     return { id: this.id, offset: this.#offset + this.#client.bytes.position - this.#position };
   }
 
-  /** The snapshot, which has to be read to its end before any change. `bytes` is undefined where its length isn't known. */
+  /**
+   * Starts receiving the snapshot, which must be read completely before `next` is called. `bytes` is undefined if the size is not known in
+   * advance.
+   */
   async snapshot(): Promise<{ readonly bytes: number | undefined; readonly chunks: AsyncIterable<Buffer> }> {
     const head = await answerOf(this.#client);
     if (/^\$\d+$/.test(head)) {
@@ -92,7 +99,7 @@ export class Replication implements Disposable {
     return { bytes: undefined, chunks: this.#before(untilMark(this.#client, Buffer.from(head.slice(5)))) };
   }
 
-  /** The next command. Throws `ConnectionLost`. */
+  /** Reads the next command. Throws `ConnectionLost` if the connection fails. */
   async next(): Promise<Change> {
     const words = await this.#client.bytes.read(commandIn);
     if (String(words[0]).toLowerCase() === 'replconf') this.#acknowledge();
@@ -115,7 +122,7 @@ export class Replication implements Disposable {
     this.#timer = setInterval(() => this.#acknowledge(), acknowledgeEveryMs);
   }
 
-  /** A server drops replicas that send no acknowledgements. */
+  /** Acknowledges the current offset. A server disconnects replicas that send no acknowledgements. */
   #acknowledge(): void {
     this.#client.send('REPLCONF', 'ACK', String(this.place.offset));
   }
@@ -125,13 +132,14 @@ export class Replication implements Disposable {
 async function answerOf(client: RedisClient): Promise<string> {
   for (;;) {
     const line = await client.bytes.read(lineIn);
-    if (passing.test(line)) throw new ServerBusy(`The server can't be followed now: ${line.slice(1)}.`);
+    if (passing.test(line))
+      throw new ServerBusy(`The server is not ready for replication: ${line.slice(1)}.`);
     if (line.startsWith('-')) throw new CommandFailure(`The server refuses replication: ${line.slice(1)}`);
     if (line !== '') return line;
   }
 }
 
-/** Yields the bytes before the EOF marker. The server sends nothing after the marker until the replica acknowledges it. */
+/** Yields the bytes before the EOF marker. The server sends nothing after the marker until the replica sends an acknowledgement. */
 async function* untilMark(client: RedisClient, mark: Buffer): AsyncGenerator<Buffer> {
   let held: Buffer = Buffer.alloc(0);
   for (;;) {

@@ -1,8 +1,8 @@
 /**
- * Commands and replies of the Redis protocol (RESP 2), for `PulledBytes.read`:
+ * Parsers, for use with `PulledBytes.read`, and an encoder for the Redis protocol (RESP 2):
  *
- *   command   *<words>, and each word as $<bytes> followed by its bytes
- *   reply     +text, -error, :number, $<bytes> with its bytes, *<replies>; $-1 and *-1 are null
+ *   command   *<count>, then each argument as $<length> followed by its bytes
+ *   reply     +text, -error, :number, $<length> and its bytes, *<count> and its replies; $-1 and *-1 are null
  *
  * Lines end with CR LF. https://redis.io/docs/latest/develop/reference/protocol-spec/
  */
@@ -24,21 +24,21 @@ const wordsMax = 1024 * 1024;
 export function lineIn(reader: DumpReader): string {
   const end = reader.bytes.indexOf(lineFeed, reader.at);
   if ((end < 0 ? reader.bytes.length : end) - reader.at > lineBytesMax)
-    throw new RangeError('a line without end');
+    throw new RangeError(`line exceeds ${lineBytesMax} bytes`);
   if (end < 0) throw new DumpEnds(1);
   const line = reader.text(end + 1 - reader.at);
   return line.endsWith('\r\n') ? line.slice(0, -2) : line.slice(0, -1);
 }
 
-/** The next command. Returns no words for an empty line or a `#` annotation, such as a timestamp in an append-only file. */
+/** Parses the next command. Returns an empty array for an empty line or a `#` annotation, such as a timestamp in an append-only file. */
 export function commandIn(reader: DumpReader): readonly Buffer[] {
   const line = lineIn(reader);
   if (line === '' || line.startsWith('#')) return [];
   const count = numberOf(line, '*');
-  if (count > wordsMax) throw new RangeError(`a command of ${count} words`);
+  if (count > wordsMax) throw new RangeError(`command has too many arguments (${count})`);
   return Array.from({ length: count }, () => {
     const word = Buffer.from(reader.take(numberOf(lineIn(reader), '$')));
-    if (lineIn(reader) !== '') throw new RangeError('a word without its end');
+    if (lineIn(reader) !== '') throw new RangeError('expected CR LF after an argument');
     return word;
   });
 }
@@ -62,7 +62,7 @@ export function replyIn(reader: DumpReader): RedisReply {
     case '*':
       return text === '-1' ? null : Array.from({ length: numberOf(line, '*') }, () => replyIn(reader));
     default:
-      throw new RangeError('no reply of the Redis protocol');
+      throw new RangeError('invalid RESP reply type');
   }
 }
 
@@ -79,6 +79,6 @@ const lineEnd = Buffer.from('\r\n');
 function numberOf(line: string, kind: '*' | '$'): number {
   if (line[0] === kind && /^\d{1,15}$/.test(line.slice(1))) return Number(line.slice(1));
   throw new RangeError(
-    `${JSON.stringify(line.slice(0, 40))} in the place of a ${kind === '*' ? 'command' : 'word'}`,
+    `expected ${kind === '*' ? 'a command' : 'an argument'}, got ${JSON.stringify(line.slice(0, 40))}`,
   );
 }

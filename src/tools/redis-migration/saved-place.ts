@@ -1,7 +1,7 @@
 /**
- * The position that the follower (follower.ts) has reached in a Redis replication stream, saved in the target cluster. It is valid while
- * the cluster still has the keys that were copied up to there, and no other client has written them. Otherwise the follower starts a full
- * sync and overwrites them.
+ * The position that the follower (follower.ts) has reached in a Redis replication stream, saved in the target cluster. It is valid as long
+ * as the cluster still has all keys copied so far, and no other client has written them. Otherwise the follower must run a full sync, which
+ * overwrites those keys.
  */
 
 import * as z from 'zod';
@@ -21,24 +21,30 @@ const placeSchema = z.object({
   /** The replication id to which the offset belongs. */
   id: z.string(),
   offset: z.number(),
-  /** The database of the next command. */
+  /** The database that is selected at this offset. */
   database: z.number(),
-  /** Changes up to this offset were several seconds old when it was saved. A server that lacks any of them has lost data. */
+  /**
+   * The offset up to which changes were several seconds old when the position was saved. A server that lacks any of those changes has lost
+   * data.
+   */
   settled: z.number().optional(),
-  /** The server was rolled back: it lacked some of the changes up to `settled`. */
+  /** Whether a rollback of the server was detected: it lacked some of the changes up to `settled`. */
   wasSetBack: z.boolean().optional(),
-  /** The number of keys that the server had. */
+  /** The server's last known key count. */
   keys: z.number().optional(),
   /** The names of keys that the cluster rejected. */
   refused: z.array(z.string()).optional(),
-  /** The cluster has keys that the server lacks. */
+  /** Whether the cluster has keys that do not exist on the server. */
   hasExtra: z.boolean().optional(),
-  /** The follower stopped cleanly, and has written nothing since. */
+  /** Whether the follower stopped cleanly, so that it wrote nothing after saving this position. */
   isEnd: z.boolean().optional(),
 });
 export type FollowedPlace = z.infer<typeof placeSchema>;
 
-/** A killed follower may have kept copying for this long after it last saved its position. Writes in that period count as its own. */
+/**
+ * A follower that was killed may have kept copying for this long after it last saved its position. Writes in that period are attributed to
+ * the follower, not to other clients.
+ */
 const unsavedMsMax = 10_000;
 
 export class SavedPlace {
@@ -59,7 +65,7 @@ export class SavedPlace {
     return parseReply(body, placeSchema);
   }
 
-  /** Throws `KeyRefused`. */
+  /** Saves the position. Throws `KeyRefused` if the cluster rejects the write. */
   async write(place: FollowedPlace): Promise<void> {
     await writeVersion(this.#node.client, { key: this.#key, value: Buffer.from(JSON.stringify(place)) });
   }
@@ -68,12 +74,15 @@ export class SavedPlace {
     try {
       await this.#node.ask(({ client }) => writeVersion(client, { key: this.#key, value: undefined }));
     } catch (error) {
-      // A cluster that refuses the delete has refused to save the position too.
+      // A cluster that rejects the delete would also have rejected the write, so there is no position to delete.
       if (!(error instanceof KeyRefused)) throw error;
     }
   }
 
-  /** The keys that have disappeared, and the keys that other clients have written, since the position was saved. */
+  /**
+   * Checks the given keys in the cluster. Returns the keys that are missing, and the keys that other clients have written since the
+   * position was saved.
+   */
   async changesOf(
     keys: readonly RedisKey[],
     { isEnd = false }: Pick<FollowedPlace, 'isEnd'> = {},

@@ -1,6 +1,6 @@
 /**
- * Replays an append-only file, or any file of Redis commands, against a node. Commands on the same key run in file order. The commands
- * of a transaction run one by one.
+ * Replays an append-only file, or any file of Redis commands, against a node. Commands on the same key run in file order. The commands of a
+ * transaction run individually, not atomically.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,21 +25,24 @@ const giveUpAfterMsDefault = 60_000;
 const pauseMs = 500;
 /** Transient errors: the command had no effect, and a retry may succeed. */
 const passing = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
-/** Commands to skip: they change no data, or are handled here. The last two only serve the deduplication of stream producers. */
+/**
+ * Commands that are not sent, because they change no data or are handled in this file. The last two only configure the deduplication of
+ * stream producers.
+ */
 const passedOver = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xidmprecord', 'xcfgset']);
 
-/** The key by which messages identify a command. */
+/** The key to show in error messages about a command. */
 function keyIn(words: readonly Buffer[]): Buffer {
   try {
     const [key] = keysOf(commandOf(words), words);
     if (key !== undefined) return key;
   } catch {
-    // The command is unknown here.
+    // mini-dynamo does not know the command, so fall back to its first argument.
   }
   return words[1] ?? Buffer.alloc(0);
 }
 
-/** The next command; undefined if the input ends within it. */
+/** Reads the next command; undefined if it is truncated. */
 async function nextCommand(bytes: PulledBytes): Promise<readonly Buffer[] | undefined> {
   try {
     return await bytes.read(commandIn);
@@ -52,7 +55,7 @@ async function nextCommand(bytes: PulledBytes): Promise<readonly Buffer[] | unde
   }
 }
 
-/** An entry that reports the unreadable end of an input. */
+/** An import entry that fails with `reason`, to report that the end of the input is unreadable. */
 export function entryLeftOut(number: number, reason: string): ImportEntry {
   return {
     number,
@@ -78,31 +81,33 @@ export class CommandSender implements Disposable {
     this.#clients[Symbol.dispose]();
   }
 
-  /** Sets a string. Concurrent calls are pipelined, which is several times faster than HTTP. Throws `KeyRefused`. */
+  /**
+   * Sets a string value. Concurrent calls are pipelined, which is several times faster than HTTP. Throws `KeyRefused` on an error reply.
+   */
   async set({ database, key }: RedisKey, value: Uint8Array, expiresAtMs: number): Promise<void> {
     const expiry = expiresAtMs === 0 ? [] : ['PXAT', String(expiresAtMs)];
     await this.repeatable(database, 'SET', key, value, ...expiry);
   }
 
-  /** Runs an idempotent command. Throws `KeyRefused`. */
+  /** Runs an idempotent command, and retries it if the outcome is unknown. Throws `KeyRefused` on an error reply that is not transient. */
   async repeatable(database: number, ...words: readonly Word[]): Promise<RedisReply> {
     return await this.#run(words, { database, isRepeatable: true });
   }
 
   /**
-   * Yields the commands as import entries, numbered from `from`. Like Redis, it drops a truncated final command and a transaction
-   * without `EXEC`; a last entry then reports the truncation.
+   * Yields the commands as import entries, numbered starting at `from`. As in Redis, a truncated final command or a transaction without
+   * `EXEC` is dropped. A final entry then reports the truncation.
    */
   async *entriesOf(bytes: PulledBytes, from: number, expiries: HeldExpiries): AsyncGenerator<ImportEntry> {
     let [database, number] = [0, from];
-    /** The entries of a transaction that is being read. */
+    /** The entries of the current transaction, buffered until its `EXEC`. */
     let held: ImportEntry[] | undefined;
     while (!(await bytes.isAtEnd())) {
       const words = await nextCommand(bytes);
       if (words === undefined) {
         yield entryLeftOut(
           number,
-          `it is cut off within a command${held === undefined ? '' : ' of a transaction'}`,
+          `truncated in the middle of a command${held === undefined ? '' : ' of a transaction'}`,
         );
         return;
       }
@@ -124,7 +129,7 @@ export class CommandSender implements Disposable {
         else held.push(entry);
       }
     }
-    if (held !== undefined) yield entryLeftOut(number, 'it is cut off within a transaction');
+    if (held !== undefined) yield entryLeftOut(number, 'truncated in the middle of a transaction');
   }
 
   #entryOf(
@@ -162,7 +167,8 @@ export class CommandSender implements Disposable {
       const reply = await this.#call(words, database);
       if (!(reply instanceof Error)) return reply;
       const isUnknown = reply instanceof ConnectionLost || reply.message.startsWith('UNKNOWN');
-      if (isUnknown && !isRepeatable) throw new KeyRefused(`its outcome is unknown: ${reply.message}`);
+      if (isUnknown && !isRepeatable)
+        throw new KeyRefused(`the command may or may not have been executed: ${reply.message}`);
       if (!isUnknown && !passing.test(reply.message)) throw new KeyRefused(reply.message);
       // Fail the whole import, since the problem lies with the node or the cluster, not with this command.
       if (performance.now() > endMs) throw new CommandFailure(reply.message);

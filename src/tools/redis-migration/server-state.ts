@@ -1,20 +1,20 @@
-/** The state of a Redis server, from its answer to `INFO`. */
+/** The state of a Redis server, parsed from its reply to `INFO`. */
 
 export interface ServerState {
   /** The `run_id`, which changes whenever the server restarts. */
   readonly run: string;
   /** The replication offset (`master_repl_offset`). */
   readonly offset: number;
-  /** The number of keys in each database that has any. */
+  /** The number of keys in each non-empty database. */
   readonly keys: ReadonlyMap<number, number>;
   /**
-   * The offset that the server has reached under each replication id: its own id, and the id that it inherited from a former
-   * master or, since Redis 7, from the snapshot that it loaded.
+   * The offset that the server has reached under each of its replication ids: the current id, and the previous id. The previous id is
+   * inherited from a former master or, since Redis 7, from the snapshot loaded at startup.
    */
   readonly histories: ReadonlyMap<string, number>;
   /**
-   * True if a restart restores only the snapshot (no AOF). The snapshot has the replication id if a replica was attached when it
-   * was taken.
+   * Whether the server is Redis 7 or later without AOF, so that a restart restores only the snapshot. The snapshot contains the replication
+   * id if a replica was attached when it was taken.
    */
   readonly hasSnapshotOnly: boolean;
 }

@@ -1,9 +1,9 @@
 /**
- * Tracks the settled replication offset: the changes up to it are several seconds old. A server that later lacks some of them was
- * rolled back, for example to an old snapshot.
+ * Tracks the "settled" replication offset, up to which all changes are at least several seconds old. If a server later lacks any of those
+ * changes, it was rolled back, for example to an old snapshot.
  */
 
-/** A server may lose changes younger than this in a failover, or in a crash before its fsync. */
+/** The age at which a change is settled. A server may lose younger changes in a failover, or in a crash before its fsync. */
 const settledMs = 5_000;
 
 export class SettledChanges {

@@ -257,7 +257,7 @@ test('a value of a newer server version is reported, and the values before it ar
   };
   await assert.rejects(
     read,
-    (error) => error instanceof UnknownValue && error.message.startsWith('"b" has the type 99'),
+    (error) => error instanceof UnknownValue && error.message.startsWith('"b" has value type 99'),
   );
   assert.deepEqual(found, ['x']);
 });
@@ -298,9 +298,9 @@ test('oversized values are skipped without being buffered, and the other values 
   for await (const entry of snapshotEntries(new PulledBytes(chunks())))
     if ('key' in entry) found.push([String(entry.key), shownOf(entry)]);
   assert.deepEqual(found, [
-    ['a', 'a value has at most 64 MiB'],
+    ['a', 'the value exceeds the maximum size of 64 MiB'],
     ['l', '["x","y"]'],
-    ['l', '1 of its elements is missing: a value has at most 64 MiB'],
+    ['l', '1 element was skipped: the value exceeds the maximum size of 64 MiB'],
     ['b', 'x'],
   ]);
 });

@@ -28,7 +28,7 @@ import { PieceTooLong, type PulledBytes } from './pulled-bytes.ts';
 interface SnapshotKey {
   readonly database: number;
   readonly key: Buffer;
-  /** 0 for never. */
+  /** The expiry time; 0 for no expiry. */
   readonly expiresAtMs: number;
 }
 
@@ -36,11 +36,11 @@ interface SnapshotPart extends SnapshotKey {
   readonly stored: StoredValue;
   /** The number of elements before this part. A large collection is split into several parts. */
   readonly first: number;
-  /** On the last part of a hash whose fields all expire: the time at which the last field expires. */
+  /** The expiry time of the last field to expire. Set only on the last part of a hash in which every field has an expiry. */
   readonly lastFieldMs?: number;
 }
 
-/** Reports a value, or some of its elements, that this store can't hold. The supported elements come in earlier entries. */
+/** An entry that reports a value, or some of its elements, that mini-dynamo cannot store. Any supported elements are in earlier entries. */
 interface SnapshotLack extends SnapshotKey {
   readonly reason: string;
 }
@@ -55,11 +55,13 @@ export interface SnapshotLibrary {
   readonly code: Buffer;
 }
 
-/** A value of a type from a newer server version. Its length is unknown, so everything after it is unreadable. */
+/** A value has a type that was introduced by a newer server version. Its length is unknown, so everything after it is unreadable. */
 export class UnknownValue extends CommandFailure {
   constructor({ key }: SnapshotKey, type: number) {
     const name = JSON.stringify(keyNameOf(key.subarray(0, shownBytesMax)));
-    super(`${name} has the type ${type} of a newer server version, and nothing after it can be read.`);
+    super(
+      `${name} has value type ${type}, which comes from a newer server version. The rest of the snapshot cannot be read.`,
+    );
   }
 }
 
@@ -90,7 +92,7 @@ const passedCodes = {
   // A key's LRU idle time and LFU frequency.
   0xf8: 'n',
   0xf9: '1',
-  // Facts about the server, and the sizes of a database.
+  // Auxiliary fields (server metadata), and the hash table sizes of a database.
   0xfa: 'ss',
   0xfb: 'nn',
 } as const;
@@ -105,7 +107,10 @@ const partElementsMax = 5_000;
 const partBytesMax = 256 * 1024;
 const limits = { bytesMax: storageLimits.valueBytesCeiling };
 
-/** Reads all entries of a snapshot. Throws `CommandFailure` if it is truncated or corrupt; the earlier entries may be intact. */
+/**
+ * Reads all entries of a snapshot. Throws `CommandFailure` if it is truncated or corrupt; entries that were already yielded may still be
+ * valid.
+ */
 export async function* snapshotEntries(
   bytes: PulledBytes,
   fieldExpiry: FieldExpiry = (_, atMs) => atMs,
@@ -129,7 +134,7 @@ export async function* snapshotEntries(
       else if (code === codes.expirySeconds)
         expiresAtMs = Math.max(1, 1000 * Number(await bytes.read(integerOf(4))));
       else if (code === codes.functions) yield { code: await bytes.read(textIn) };
-      else if (code > typesMax) throw new RangeError(`the unknown code ${code}`);
+      else if (code > typesMax) throw new RangeError(`unknown opcode ${code}`);
       else {
         const about = { database, key: await bytes.read(textIn), expiresAtMs };
         if (!isKnownType(code) && version > knownVersions[maker]) throw new UnknownValue(about, code);
@@ -139,7 +144,7 @@ export async function* snapshotEntries(
     } catch (error) {
       if (!(error instanceof RangeError) && !(error instanceof CommandError)) throw error;
       throw new CommandFailure(
-        `The input is corrupt, or of an unknown version, after byte ${from}: ${error.message}.`,
+        `The input is corrupt after byte ${from}, or has an unsupported RDB version: ${error.message}.`,
         { cause: error },
       );
     }
@@ -160,7 +165,7 @@ function textIn(reader: DumpReader): Buffer {
   return Buffer.from(stringIn(reader, limits));
 }
 
-/** Yields the value of a key in parts, and then one entry that reports any data that this store can't hold. */
+/** Yields the value of a key in parts. If mini-dynamo cannot store some or all of the value, a final entry reports the reason. */
 async function* entriesOf(
   bytes: PulledBytes,
   type: number,
@@ -190,7 +195,7 @@ async function* entriesOf(
     const elements = pieces((reader) => [...form.next(reader, limits)]);
     let lastMs = 0;
     for await (const { items, first, isLast } of inParts(elements, lengthOfElement)) {
-      // Servers don't keep empty collections, but some have written them.
+      // Redis does not store empty collections, but some versions have written them to snapshots.
       if (items.length === 0) continue;
       const timed = items.map(([name, value, atMs = 0]): Element => [
         name,
@@ -213,7 +218,7 @@ async function* entriesOf(
           )
         : endBehind(items, first);
       const stream = streamOfContent({ entries: items, ...end });
-      if (stream === undefined) throw new RangeError('an inconsistent stream');
+      if (stream === undefined) throw new RangeError('inconsistent stream data');
       yield { ...about, stored: encodeCollection(stream, Infinity), first };
     }
   } else {
@@ -228,8 +233,8 @@ async function* entriesOf(
 const stringType = 0;
 
 /**
- * Reads a value piece by piece (a piece is one element or one packed node). Skips pieces that this store can't hold, and adds the
- * reason to `missing`.
+ * Reads a value piece by piece (a piece is one element or one packed node). Skips pieces that mini-dynamo cannot store, and adds the reason
+ * to `missing`.
  */
 async function* piecesOf<Piece>(
   bytes: PulledBytes,
@@ -250,7 +255,8 @@ async function* piecesOf<Piece>(
     try {
       piece = await bytes.read(read);
     } catch (error) {
-      if (error instanceof PieceTooLong) missing.push(`a value has at most ${sizeText(limits.bytesMax)}`);
+      if (error instanceof PieceTooLong)
+        missing.push(`the value exceeds the maximum size of ${sizeText(limits.bytesMax)}`);
       else if (error instanceof CommandError) missing.push(error.message.replace(/^\w+ /, ''));
       else throw error;
       await passPiece(bytes, type);
@@ -289,7 +295,7 @@ function lengthOfEntry({ fields }: StreamEntry): number {
   return fields.reduce((sum, field) => sum + field.length, 0);
 }
 
-/** Provisional stream metadata after some of the entries, used until the real metadata is read. */
+/** Provisional metadata for a partially read stream. The real metadata follows the last entry in the snapshot. */
 function endBehind(entries: readonly StreamEntry[], first: number): Omit<StreamContent, 'entries'> {
   const lastId = entries.at(-1)?.id ?? leastId;
   return { lastId, maxDeletedId: leastId, entriesAdded: first + entries.length, groups: [] };

@@ -1,4 +1,4 @@
-/** Maps the keys of a Redis server to keys of this store. Keys outside database 0 get a prefix. */
+/** Maps Redis keys to mini-dynamo keys. Keys outside database 0 get a prefix. */
 
 import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
@@ -19,24 +19,23 @@ const shownBytesMax = 200;
 export function shownKeyOf({ database, key }: RedisKey): string {
   const name =
     JSON.stringify(keyNameOf(key.subarray(0, shownBytesMax))) + (key.length > shownBytesMax ? '…' : '');
-  return database === 0 ? name : `${name} of database ${database}`;
+  return database === 0 ? name : `${name} in database ${database}`;
 }
 
-/** Throws `StoreError` for a key that is invalid in this store. */
+/** Returns the key under which a Redis key is stored. Throws `StoreError` if the key is invalid in mini-dynamo. */
 export function storeKeyOf({ database, key }: RedisKey): Buffer {
   const found = databases[database];
-  if (found === undefined)
-    throw refused(`there are ${databases.length} databases here, 0 to ${databases.length - 1}`);
+  if (found === undefined) throw refused(`only databases 0 to ${databases.length - 1} are supported`);
   const stored = storedKeyOf(found, key);
   if (stored.length > limits.keyBytesMax)
-    throw refused(`a key has at most ${limits.keyBytesMax} bytes, not ${stored.length}`);
+    throw refused(`the key has ${stored.length} bytes; the maximum is ${limits.keyBytesMax}`);
   if (key.length === 0) throw refused('the key is empty');
   if (found === firstDatabase && nameIn(found, key) === undefined)
-    throw refused('this prefix is reserved, and cannot be used in database 0');
+    throw refused('the key has a reserved prefix, which cannot be used in database 0');
   return stored;
 }
 
-/** Whether this key is valid in this store. */
+/** Whether a Redis key is valid in mini-dynamo. */
 export function isStorable(key: RedisKey): boolean {
   try {
     return storeKeyOf(key).length > 0;
@@ -46,7 +45,7 @@ export function isStorable(key: RedisKey): boolean {
   }
 }
 
-/** Throws `StoreError` for an entry that the store can't hold. */
+/** Converts a snapshot entry to a write. Throws `StoreError` if mini-dynamo cannot store the entry. */
 export function versionOfEntry(entry: SnapshotEntry): KeyVersion {
   const key = storeKeyOf(entry);
   if ('reason' in entry) throw refused(entry.reason);
@@ -63,7 +62,7 @@ function refused(reason: string): StoreError {
 export const libraries = 'The libraries of functions';
 export type CopiedKey = RedisKey | typeof libraries;
 
-/** A unique string for each key, whatever its bytes. */
+/** Returns a string that uniquely identifies a key, including binary keys. */
 export function nameOfKey(copied: CopiedKey): string {
   return copied === libraries
     ? libraries
