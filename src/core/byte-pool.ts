@@ -1,19 +1,19 @@
 /**
  * A slab allocator for small byte arrays.
  *
- * An array of more than 64 bytes lives outside the heap, and allocating and freeing it costs a microsecond or more. A piece of a
- * slab costs about 50 ns. Each piece is zeroed and belongs to its caller. A slab is freed with its last piece, so long-lived
- * arrays must not come from here: a single key would keep a whole slab alive.
+ * A typed array of more than 64 bytes is stored outside the heap, and allocating and freeing it costs a microsecond or more. Taking a slice
+ * of a slab costs about 50 ns. Each slice is zeroed and belongs to its caller. A slab is freed only when all its slices are unreachable, so
+ * do not allocate long-lived arrays here: a single key would keep a whole slab alive.
  */
 
 const slabBytes = 16 * 1024;
-/** For a larger array the allocation cost is negligible, and pooling would waste the end of a slab. */
+/** Maximum size of a pooled array. For larger arrays the allocation cost is negligible, and pooling would waste the end of a slab. */
 const pieceBytesMax = 1024;
 
 let slab = new ArrayBuffer(slabBytes);
 let taken = 0;
 
-/** Returns `length` zero bytes in a shared buffer: mind `byteOffset`. */
+/** Returns a zero-filled array of `length` bytes. Its buffer may be shared, so `byteOffset` may be non-zero. */
 export function takeBytes(length: number): Uint8Array {
   if (length > pieceBytesMax) return new Uint8Array(length);
   if (taken + length > slabBytes) {
@@ -21,7 +21,7 @@ export function takeBytes(length: number): Uint8Array {
     taken = 0;
   }
   const piece = new Uint8Array(slab, taken, length);
-  // Pieces begin at multiples of eight, like arrays with a buffer of their own.
+  // Align slices to eight bytes, as arrays with their own buffer are aligned.
   taken += (length + 7) & ~7;
   return piece;
 }
@@ -30,12 +30,12 @@ export function takeBytes(length: number): Uint8Array {
 const givenBackBytesMin = 32 * 1024;
 
 /**
- * Frees the memory of a large array at once, if it has a buffer to itself; all views of that buffer become empty. Without this, a
- * few large values a second would keep the garbage collector busy.
+ * Frees the memory of a large array immediately, if the array spans its whole buffer. All views of that buffer become empty. Leaving such
+ * arrays to the garbage collector would keep it busy at only a few large values per second.
  */
 export function giveBack(bytes: Uint8Array | Uint32Array): void {
   const { buffer, byteLength } = bytes;
   if (byteLength < givenBackBytesMin || byteLength !== buffer.byteLength) return;
-  // Node 20 lacks `transfer`, and leaves the buffer to the collector.
+  // Node 20 lacks `transfer`, so there the garbage collector frees the buffer.
   if (buffer instanceof ArrayBuffer && 'transfer' in buffer) buffer.transfer(0);
 }

@@ -12,7 +12,7 @@ export function equalBytes(left: Uint8Array, right: Uint8Array): boolean {
   return true;
 }
 
-/** Compares `length` bytes at two offsets; both ranges lie within their arrays. */
+/** Compares `length` bytes at two offsets. Both ranges must be in bounds. */
 export function equalRanges(
   left: Uint8Array,
   leftStart: number,
@@ -26,7 +26,7 @@ export function equalRanges(
   return true;
 }
 
-/** Bytes within a larger array, from `start` to before `end`. */
+/** A range of a larger array, from `start` (inclusive) to `end` (exclusive). */
 export interface ByteRange {
   readonly source: Uint8Array;
   readonly start: number;
@@ -38,7 +38,7 @@ export function copyRange({ source, start, end }: ByteRange, target: Uint8Array,
   target.set(start === 0 && end === source.length ? source : source.subarray(start, end), at);
 }
 
-/** Copies a few bytes, such as a key, for which a view would cost more than the copy. Both ranges must exist. */
+/** Copies a short range, such as a key, without creating a subarray, which would cost more than the copy. Both ranges must be in bounds. */
 export function copyShort(
   source: Uint8Array,
   start: number,
@@ -55,7 +55,7 @@ export function copyShort(
 
 const shortBytesMax = 64;
 
-/** Compares by unsigned bytes; a proper prefix sorts first. Negative, zero or positive. */
+/** Compares lexicographically by unsigned bytes; a proper prefix sorts first. Returns a negative number, zero or a positive number. */
 export function compareBytes(left: Uint8Array, right: Uint8Array): number {
   const shared = Math.min(left.length, right.length);
   for (let index = 0; index < shared; index++) {
@@ -106,7 +106,7 @@ export function writeUint48(bytes: Uint8Array, offset: number, value: number): v
   writeUint32(bytes, offset + 2, value >>> 0);
 }
 
-/** How many leading items fit into `bytesMax`. An oversized first item counts as 1. */
+/** Counts the leading items that fit in `bytesMax`. The first item is always included, even if it is too large. */
 export function countWithin<Item>(
   items: readonly Item[],
   bytesMax: number,

@@ -12,7 +12,7 @@ import type { SiblingPrefix } from './siblings/sibling-keys.ts';
 /** A node's name, e.g. `n1`: letters, digits, `_` and `-`, at most 64. */
 export type NodeId = string & { readonly __brand: 'NodeId' };
 
-/** Node ids name files and travel in records, so they have only characters that are safe in both. */
+/** Whether a string is a valid node id. Ids appear in file names and in records, so only characters that are safe in both are allowed. */
 export function isNodeId(text: string): text is NodeId {
   return /^[A-Za-z0-9_-]{1,64}$/.test(text);
 }
@@ -24,7 +24,7 @@ export interface Member {
   readonly weight: number;
   /** Failure domain: the replicas of a partition are in distinct zones, if there are enough zones. */
   readonly zone: string;
-  /** For a worker: the node of the nodes file to which it belongs. All workers of a node join and leave together. */
+  /** If this member is a worker of a multi-worker node, that node's id. All workers of a node join and leave together. */
   readonly node?: NodeId;
 }
 
@@ -37,7 +37,7 @@ export type Durability =
   | { readonly mode: 'never' };
 
 export interface QuorumSettings {
-  /** Replicas of each key. */
+  /** Number of replicas of each key. */
   readonly n: number;
   /** Replicas that must reply to a read. */
   readonly r: number;
@@ -46,13 +46,13 @@ export interface QuorumSettings {
 }
 
 export interface Timing {
-  /** Timeout of a client's request. After it, the reply is "unknown" or "unavailable". */
+  /** Timeout for a client request. When it expires, the client gets an "unknown" or "unavailable" reply. */
   readonly requestTimeoutMs: number;
   /** Delay of a hedged read: if the first replicas have not replied by then, the coordinator asks another replica. */
   readonly hedgeAfterMs: number;
   /** How far a version's timestamp may be ahead of the wall clock before the version is refused. */
   readonly clockSkewMsMax: number;
-  /** Interval of heartbeats to each peer. */
+  /** Interval between heartbeats to each peer. */
   readonly heartbeatMs: number;
   /** A peer that has been silent for this long counts as down when requests are routed. */
   readonly peerDownAfterMs: number;
@@ -61,27 +61,27 @@ export interface Timing {
   readonly hintRetryMsMax: number;
   /** Minimum pause between two anti-entropy sessions with the same peer. */
   readonly antiEntropyMs: number;
-  /** How often the leader of a partition tries to raise its tombstone floor: the timestamp up to which tombstones may be purged. */
+  /** How often the leader of a partition tries to raise its tombstone floor (the timestamp up to which tombstones may be purged). */
   readonly floorMs: number;
   /** How far the tombstone floor stays behind the wall clock. A write or hint that arrives with an older timestamp may be refused. */
   readonly floorLagMs: number;
-  /** How long a removed member may come back and hand over records that no other node has. Tombstones are kept meanwhile. */
+  /** Grace period in which a removed member may return and hand off records that no other node has. Tombstones are kept until it ends. */
   readonly awaitRemovedMs: number;
 }
 
 /**
- * Settings that all nodes share. They come from the nodes files until they are changed at run time, by consensus
- * (`ring/cluster-record.ts`). The settings currently in force are in the `config` of the current epoch (`replica/tenure.ts`).
+ * Settings that all nodes share. They are read from the nodes file until they are changed at run time, by consensus
+ * (`ring/cluster-record.ts`). The settings in force are in the `config` of the current membership epoch (`replica/tenure.ts`).
  */
 export interface SharedSettings {
-  /** Prefixes of the keys whose concurrent versions are all kept. */
+  /** Key prefixes under which concurrent versions are kept as siblings. */
   readonly siblings?: readonly SiblingPrefix[];
   /**
-   * Names of the key groups, whose keys are updated atomically together (`groups/named-groups.ts`). A group in a
-   * nodes file takes effect once the cluster record names it (`replica/groups/group-intake.ts`).
+   * Names of the key groups. The keys of a group can be updated together atomically (`groups/named-groups.ts`). A group listed in a nodes
+   * file takes effect once it has been added to the cluster record (`replica/groups/group-intake.ts`).
    */
   readonly groups?: readonly string[];
-  /** Groups into which all existing keys have been migrated. */
+  /** Key groups whose migration is complete: all their pre-existing keys have been moved into the group. */
   readonly wholeGroups?: readonly string[];
 }
 
@@ -93,14 +93,20 @@ export interface NodeConfig extends SharedSettings {
   /** Number of partitions, a power of two, fixed when the cluster is created. */
   readonly partitions: number;
   /**
-   * The compatibility level at which a new cluster starts (`ring/cluster-level.ts`), equal on all nodes. Level 1 behaves like a
-   * release from before levels existed. If absent, a new cluster starts at level 1 and upgrades at once.
+   * The compatibility level at which a new cluster starts (`ring/cluster-level.ts`). It must be the same on all nodes. Level 1 matches the
+   * releases that predate compatibility levels. If absent, a new cluster starts at level 1 and upgrades immediately.
    */
   readonly foundingLevel?: number | undefined;
-  /** When the compatibility level rises. `manual`: on an operator's command. `automatic`: as soon as all members support a later level. */
+  /**
+   * When the compatibility level is raised: on an operator's command (`manual`), or as soon as all members support a higher level
+   * (`automatic`).
+   */
   readonly upgrade?: 'automatic' | 'manual';
   readonly quorum: QuorumSettings;
-  /** Whether a write counts toward W when a fallback node stores it for an unreachable replica (`sloppy`, the default). */
+  /**
+   * With `sloppy` (the default), a fallback node that stores a write for an unreachable replica counts towards W. With `strict` it does
+   * not.
+   */
   readonly quorumMode: 'sloppy' | 'strict';
   readonly valueBytesMax: number;
   readonly timing: Timing;
@@ -108,43 +114,43 @@ export interface NodeConfig extends SharedSettings {
   readonly antiEntropy?: boolean;
   /** Whether nodes keep hints for unreachable replicas; true by default. Without hints, anti-entropy repairs those replicas. */
   readonly hintedHandoff?: boolean;
-  /** Page sizes of large collections; `pageLimits` if absent. */
+  /** Size limits for the pages into which large collections are split. Defaults to the `pageLimits` constant. */
   readonly pageLimits?: PageLimits;
-  /** The caches in the nodes file. They apply until a command sets other caches (replica/caches/cache-trimmer.ts). */
+  /** The cache size limits from the nodes file. They apply until they are changed at run time (replica/caches/cache-trimmer.ts). */
   readonly caches?: readonly CacheLimit[];
-  /** Interval at which a node reads its whole store to verify it; `defaultScrubMs` if absent, 0 for never. */
+  /** Interval between scrubs, in which a node reads and verifies its whole store. Defaults to `defaultScrubMs`; 0 disables scrubbing. */
   readonly scrubMs?: number;
 }
 
 export const defaultTiming: Timing = {
-  // Long enough for a disk hiccup, short enough for a caller that retries.
+  // Long enough to ride out a brief disk stall, and short enough for the caller to retry.
   requestTimeoutMs: 2_000,
   // Well above a healthy round trip (under 5 ms), well below what a user notices.
   hedgeAfterMs: 50,
-  // NTP keeps machines within tens of milliseconds; 500 ms tolerates a bad day.
+  // NTP normally keeps clocks within tens of milliseconds, so 500 ms leaves a wide margin.
   clockSkewMsMax: 500,
   heartbeatMs: 500,
   // Three missed heartbeats, since one lost packet or a garbage collection pause does not mean that a node is dead.
   peerDownAfterMs: 1_600,
   hintRetryMsMin: 200,
   hintRetryMsMax: 10_000,
-  // Differences younger than this are writes still in flight, so more frequent sessions would not repair anything sooner.
+  // Replicas that have differed for less than a second just have writes in flight, so more frequent sessions would not speed up repair.
   antiEntropyMs: 1_000,
-  // Collecting tombstones frees memory and disk, which is not urgent, and each comparison reads all stored versions.
+  // Purging tombstones is not urgent, and each attempt reads all stored versions in order to compare the replicas.
   floorMs: 60_000,
-  // Twice the longest request (a write, then its hint) and half a minute for clocks and queues.
+  // Twice the maximum request duration (once for a write, once for its hint), plus 30 s for clock skew and queueing.
   floorLagMs: 150_000,
-  // Time to repair a network or a machine.
+  // One day, which is enough to repair a network or a machine.
   awaitRemovedMs: 86_400_000,
 };
 
-/** Weekly. Disks rot slowly, so two copies of a record rarely rot in the same week. */
+/** One week. Bit rot is rare, so two copies of a record are unlikely to be corrupted in the same week. */
 export const defaultScrubMs = 7 * 86_400_000;
 export const defaultQuorum: QuorumSettings = { n: 3, r: 2, w: 2 };
 export const defaultVnodes = 64;
 export const defaultClusterName = 'mini-dynamo';
 
-/** The number of partitions: the next power of two that gives each founding node at least `vnodes` partitions. */
+/** The number of partitions: the smallest power of two that gives each initial node at least `vnodes` partitions. */
 export function partitionsFor(nodes: number, vnodes: number): number {
   let partitions = 1;
   while (partitions < nodes * vnodes && partitions < limits.partitionsMax) partitions *= 2;

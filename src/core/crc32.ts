@@ -1,18 +1,18 @@
 /**
  * CRC-32 (IEEE 802.3, reflected polynomial 0xEDB88320) in plain TypeScript.
  *
- * Computes the same checksum as `zlib.crc32`, for browsers and simulations, which lack zlib. Tests use it as
- * the reference. Eight bytes at a time (Kounavis and Berry, "A systematic approach to building high
- * performance software-based CRC generators", 2005), nearly three times as fast as byte by byte.
+ * Computes the same checksum as `zlib.crc32`, for browsers and simulations, which lack zlib. Tests use it as the reference. It processes
+ * eight bytes at a time (Kounavis and Berry, "A systematic approach to building high performance software-based CRC generators", 2005),
+ * which is nearly three times as fast as byte by byte.
  */
 
 /**
- * The CRC of `bytes`, or of the range from `start` to before `end`, continuing from `seed`, the CRC of the preceding bytes.
- * Unsigned 32-bit. It takes a range because a view of a short part would cost as much as its checksum.
+ * Returns the unsigned 32-bit CRC of `bytes`, or of the range from `start` to `end` (exclusive). `seed` is the CRC of any preceding bytes.
+ * The function accepts a range because creating a short subarray costs as much as checksumming it.
  */
 export type Checksum = (bytes: Uint8Array, seed?: number, start?: number, end?: number) => number;
 
-/** Eight tables of 256 words: the n-th is the CRC of a byte followed by n zero bytes. */
+/** Eight tables of 256 entries. Table n holds the CRC of each byte value followed by n zero bytes. */
 const tables = new Int32Array(8 * 256);
 for (let index = 0; index < 256; index++) {
   let remainder = index;
@@ -51,7 +51,7 @@ export const crc32: Checksum = (bytes, seed = 0, start = 0, end = bytes.length) 
   return ~remainder >>> 0;
 };
 
-/** The remainder of eight bytes; the first four already include the remainder before them. */
+/** Advances the CRC by eight bytes. `low` is the first four bytes, already XORed with the running remainder. */
 function eightBytes(low: number, high: number): number {
   return (
     word(7, low) ^
@@ -74,7 +74,7 @@ function fourBytes(bytes: Uint8Array, at: number): number {
   );
 }
 
-/** Shorter ranges are read byte by byte, since looking up a `DataView` would cost more than it saves. */
+/** Minimum range length for using a `DataView`. For shorter ranges, looking up the view would cost more than it saves. */
 const viewedBytesMin = 32;
 /** The array that was checksummed last, and its `DataView` if it was checksummed twice in a row. */
 let latest: Uint8Array | undefined;
@@ -94,19 +94,14 @@ function viewOfRepeated(bytes: Uint8Array): DataView | undefined {
 }
 
 /**
- * The CRC of two adjacent pieces, from the CRC of each and the length of the second; no byte is read. A CRC without its
- * complements is the remainder of a polynomial, and each appended byte multiplies the remainder by a
- * power of x (Mark Adler's `crc32_combine`
- * of zlib).
+ * Combines the CRCs of two adjacent byte ranges without reading the bytes, like Mark Adler's `crc32_combine` in zlib. Apart from its
+ * initial and final complement, a CRC is a polynomial remainder, and appending a byte multiplies that remainder by x^8.
  */
 export function joinChecksums(first: number, second: number, secondBytes: number): number {
   return (shifted(first, secondBytes) ^ second) >>> 0;
 }
 
-/**
- * The CRC of the second of two adjacent pieces, from the CRC of both together, the CRC of the first, and the
- * length of the second.
- */
+/** Derives the CRC of a suffix from the CRC of the whole range, the CRC of the prefix, and the length of the suffix. */
 export function checksumOfRest(whole: number, first: number, restBytes: number): number {
   return joinChecksums(first, whole, restBytes);
 }
@@ -119,8 +114,8 @@ for (let index = 0, power = 1 << 30; index < powers.length; index++) {
 }
 
 /**
- * Multiplies two polynomials modulo the polynomial of the CRC. It has no branches: the CPU would
- * mispredict half of them, which takes three times as long.
+ * Multiplies two polynomials modulo the CRC polynomial. The loop is branch-free because the CPU would mispredict half of the branches,
+ * which would triple the time.
  */
 function product(left: number, right: number): number {
   let sum = 0;
@@ -135,15 +130,12 @@ function timesX(polynomial: number): number {
   return (polynomial >>> 1) ^ (0xedb88320 & -(polynomial & 1));
 }
 
-/**
- * The factor for each short length, computed when first needed: most values of a store share a few lengths. 0 stands for a
- * missing factor.
- */
+/** Caches the factor x^(8 × length) for each short length, since most values in a store share a few lengths. 0 means not yet computed. */
 const factors = new Int32Array(4096);
 
 /**
- * A table of the products of one length's factor with each byte of the other operand. Filling it costs as much as
- * a hundred products, so it is refilled only on every 256th product that it does not cover.
+ * A lookup table for multiplying by the factor of one length, `productsBytes`, with one lookup per byte of the other operand. Filling it
+ * costs as much as a hundred multiplications, so it switches to another length only after 256 misses for that length.
  */
 const products = new Int32Array(4 * 256);
 let productsBytes = -1;
@@ -169,7 +161,7 @@ function shifted(crc: number, bytes: number): number {
 }
 
 function fillProducts(bytes: number, factor: number): void {
-  // A product is the sum of one term for each bit of the factor. The highest bit stands for 1.
+  // Multiplication is linear, so fill the single-bit entries first and XOR them to get the rest. The highest bit is x^0.
   for (let bit = 31, ofBit = factor; bit >= 0; bit--, ofBit = timesX(ofBit)) {
     products[(bit >>> 3) * 256 + (1 << (bit & 7))] = ofBit;
   }

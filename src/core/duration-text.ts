@@ -1,4 +1,4 @@
-/** Formats a time like `3d 4h`, `4h 5m`, `5m 6s` or `6s`. */
+/** Formats a duration as `3d 4h`, `4h 5m`, `5m 6s` or `6s`. */
 export function formatDuration(durationMs: number): string {
   const seconds = Math.max(0, Math.floor(durationMs / 1000));
   const parts: readonly (readonly [number, string])[] = [
@@ -15,7 +15,7 @@ export function formatDuration(durationMs: number): string {
     .join(' ');
 }
 
-/** Rounds a duration to its largest unit: `300 ms`, `3 s`, `12 min`, `4 h`, `9 d`. */
+/** Formats a duration in its largest unit, rounded down: `300 ms`, `3 s`, `12 min`, `4 h`, `9 d`. */
 export function durationText(ms: number): string {
   const units = [
     { name: 'd', ms: 86_400_000 },

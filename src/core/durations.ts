@@ -3,13 +3,13 @@
  * Every request calls `add`, which allocates nothing.
  */
 
-/** Upper bounds of the buckets in milliseconds: from a read out of memory to the longest wait for a quorum. */
+/** Upper bounds of the buckets in milliseconds. They range from an in-memory read to the longest wait for a quorum. */
 export const durationBoundsMs: readonly number[] = [
   0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000,
 ];
 
 export class Durations {
-  /** A count for each bound, the count of longer durations, and the sum of all in milliseconds. */
+  /** One count per bucket, then the count of durations above the last bound, then the sum of all durations in milliseconds. */
   readonly #figures = new Float64Array(durationBoundsMs.length + 2);
 
   add(durationMs: number): void {
@@ -20,7 +20,7 @@ export class Durations {
     this.#figures[sum] = (this.#figures[sum] ?? 0) + durationMs;
   }
 
-  /** Cumulative counts: for each bound the number of durations up to it, then the total. */
+  /** The cumulative count for each bucket, followed by the total count. */
   get cumulative(): readonly number[] {
     let total = 0;
     return Array.from(this.#figures.subarray(0, -1), (count) => (total += count));

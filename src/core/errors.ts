@@ -6,9 +6,9 @@
  * happened, where, and what to do.
  */
 
-/** All codes of this version. */
+/** All error codes of this release. */
 export const errorCodes = [
-  // The request itself.
+  // Invalid or refused requests.
   'BAD_REQUEST',
   'MISSING_KEY',
   'KEY_TOO_LARGE',
@@ -30,7 +30,7 @@ export const errorCodes = [
   'HEADERS_TOO_LARGE',
   'EXPECTATION_FAILED',
   'HTTP_VERSION_NOT_SUPPORTED',
-  // Quorums and time.
+  // Quorums, clocks and availability.
   'QUORUM_NOT_MET',
   'NO_MAJORITY',
   'HOME_AWAY',
@@ -46,7 +46,7 @@ export const errorCodes = [
   'STOPPING',
   'NOT_OWNER',
   'UNKNOWN_NODE',
-  // Invalid bytes.
+  // Malformed data.
   'RECORD_INVALID',
   'RECORD_CORRUPT',
   'FORMAT_UNSUPPORTED',
@@ -63,7 +63,7 @@ export const errorCodes = [
   'DIRECTORY_LOCKED',
   'STORE_CLOSED',
   'HINTS_FULL',
-  // Configuration and start.
+  // Configuration and startup.
   'CONFIG_INVALID',
   'PLACEMENT_MISMATCH',
   'ROLLED_BACK',
@@ -103,7 +103,7 @@ export function badRequest(message: string): StoreError {
   return new StoreError('BAD_REQUEST', message);
 }
 
-/** Returns a `StoreError` as it is, and wraps any other error in an `INTERNAL` one as its cause. */
+/** Returns a `StoreError` unchanged. Wraps any other error in a `StoreError` with the code `INTERNAL`. */
 export function storeErrorOf(error: unknown): StoreError {
   return error instanceof StoreError
     ? error
@@ -120,12 +120,12 @@ export function errorMessageOf(error: unknown): string {
   return isError(error) ? error.message : String(error);
 }
 
-/** Whether a thrown value is an error of any realm: under jest, Node's own errors are not `instanceof Error`. */
+/** Whether a thrown value is an `Error` from any JavaScript realm. Under Jest, Node's own errors fail `instanceof Error`. */
 export function isError(thrown: unknown): thrown is Error {
   return thrown instanceof Error || Object.prototype.toString.call(thrown) === '[object Error]';
 }
 
-/** Checks an invariant of this code. Input, messages and disk content have checks with their own error codes. */
+/** Checks an internal invariant. Do not use it to validate input, messages or disk contents, which have their own error codes. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new StoreError('INTERNAL', `assertion failed: ${message}`);
 }

@@ -12,10 +12,10 @@ import {
 } from './bytes.ts';
 import type { SharedTexts } from './record/shared-text.ts';
 
-/** Creates the error for invalid bytes, from a description of the fault. */
+/** Creates the error to throw for malformed input. `fault` describes the problem. */
 export type InvalidBytes = (fault: string, bytes: Uint8Array) => Error;
 
-/** Reads fields, and throws when the bytes end too early. */
+/** Reads fields in order, and throws if the input is truncated. */
 export class FieldReader {
   readonly #bytes: Uint8Array;
   readonly #invalid: InvalidBytes;
@@ -47,7 +47,7 @@ export class FieldReader {
     return readUint48(this.#bytes, this.skip(6));
   }
 
-  /** The next `count` words of 32 bits, signed. */
+  /** Reads `count` signed 32-bit integers. */
   words(count: number): number[] {
     const bytes = this.#bytes;
     const start = this.skip(4 * count);
@@ -63,20 +63,20 @@ export class FieldReader {
     return readUint32(this.#bytes, start);
   }
 
-  /** A view of the next bytes. */
+  /** Reads `length` bytes without copying them. */
   bytes(length: number): Uint8Array {
     const start = this.skip(length);
     return this.#bytes.subarray(start, start + length);
   }
 
-  /** A text of ASCII characters. */
+  /** Reads an ASCII string. */
   ascii(length: number): string {
     let text = '';
     for (const byte of this.bytes(length)) text += String.fromCharCode(byte);
     return text;
   }
 
-  /** A text that many records or messages share. */
+  /** Reads a string that recurs in many records or messages, and interns it in `texts`. */
   text(texts: SharedTexts, length: number): string {
     const text = texts.read(this.#bytes, this.skip(length), length);
     if (text === undefined) throw this.fault('has a string with invalid characters');
@@ -84,18 +84,18 @@ export class FieldReader {
   }
 
   /**
-   * The number of items of this size that fill the remaining bytes. Throws for more than `max`, or for an incomplete last item.
+   * Returns the number of fixed-size items in the remaining bytes. Throws if there are more than `max`, or if the last item is truncated.
    */
   count(itemBytes: number, max: number): number {
     const count = this.restBytes / itemBytes;
     if (!Number.isInteger(count)) throw this.fault('ends in the middle of an item');
     if (count > max) {
-      throw this.fault(`has ${count} items; ${max} are allowed`);
+      throw this.fault(`has ${count} items; at most ${max} are allowed`);
     }
     return count;
   }
 
-  /** Skips the next bytes, and returns their offset. */
+  /** Skips `length` bytes, and returns the offset at which they start. */
   skip(length: number): number {
     const start = this.#offset;
     if (this.#bytes.length < start + length) throw this.fault(`ends after ${this.#bytes.length} bytes`);
@@ -108,7 +108,7 @@ export class FieldReader {
   }
 }
 
-/** Writes fields into an array of the right length. */
+/** Writes fields in order into a preallocated array. */
 export class FieldWriter {
   readonly frame: Uint8Array;
   #offset: number;
@@ -138,7 +138,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** Words of 32 bits, signed or not. */
+  /** Writes 32-bit integers, signed or unsigned. */
   words(words: readonly number[]): this {
     const { frame } = this;
     let offset = this.#take(4 * words.length);
@@ -159,7 +159,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** A text of ASCII characters. */
+  /** Writes an ASCII string, without a length prefix. */
   ascii(text: string): this {
     const start = this.#take(text.length);
     for (let index = 0; index < text.length; index++) this.frame[start + index] = text.charCodeAt(index);

@@ -6,7 +6,7 @@
 import { FieldWriter, type FieldReader } from './field-bytes.ts';
 
 export interface Field<Value> {
-  /** Length of the field; a function if it depends on the value. */
+  /** The field's length in bytes, or a function that computes the length from the value. */
   readonly bytes: number | ((value: Value) => number);
   readonly write: (writer: FieldWriter, value: Value) => unknown;
   readonly read: (reader: FieldReader) => Value;
@@ -18,7 +18,7 @@ export function lengthOf<Value>({ bytes }: Field<Value>, value: Value): number {
   return typeof bytes === 'number' ? bytes : bytes(value);
 }
 
-/** The bytes of a value. */
+/** Encodes a value into a new array. */
 export function encoded<Value>(field: Field<Value>, value: Value): Uint8Array {
   const writer = new FieldWriter(new Uint8Array(lengthOf(field, value)));
   field.write(writer, value);
@@ -69,7 +69,7 @@ export const shortBytes: Field<Uint8Array> = {
   read: (reader) => new Uint8Array(reader.bytes(reader.uint8())),
 };
 
-/** A name, written as its position in a list. */
+/** An enum, encoded as one byte: the value's index in `names`. */
 export function oneOf<Name>(names: readonly Name[]): Field<Name> {
   return {
     bytes: 1,
@@ -83,7 +83,7 @@ export function oneOf<Name>(names: readonly Name[]): Field<Name> {
   };
 }
 
-/** Several consecutive fields. */
+/** A struct: several fields, encoded one after another. */
 export function group<Value extends object>(fields: FieldsOf<Value>): Field<Value> {
   const parts = Object.entries(fields) as [keyof Value, Field<unknown>][];
   const lengths = parts.map(([, { bytes }]) => bytes);
@@ -103,7 +103,7 @@ export function group<Value extends object>(fields: FieldsOf<Value>): Field<Valu
   };
 }
 
-/** Items that fill the remaining bytes. Items of one fixed length are counted and checked before any is read. */
+/** A list that extends to the end of the input. For fixed-size items, the count is validated before any item is read. */
 export function items<Item>(
   item: Field<Item>,
   max: number,

@@ -20,7 +20,7 @@ describe('the floor may rise', () => {
       { node: n1, promiseMs: 500, oldestHint: { target: n3, wallMs: 300 }, foreign: [] },
       { node: n2, promiseMs: 400, oldestHint: { target: n1, wallMs: 350 }, foreign: [] },
     ]);
-    assert.deepEqual(target, { kind: 'up-to', floorMs: 299, heldBackBy: 'a hint of n1 for n3' });
+    assert.deepEqual(target, { kind: 'up-to', floorMs: 299, heldBackBy: 'a hint on n1 for n3' });
   });
 
   test('not while any member is silent', () => {
@@ -57,7 +57,7 @@ describe('replicas', () => {
         { node: n2, state },
       ]);
     assert.equal(withLast(undefined), 'blocked by n2: no answer');
-    assert.equal(withLast({ ...complete, isVouched: false }), 'blocked by n2: incomplete');
+    assert.equal(withLast({ ...complete, isVouched: false }), 'blocked by n2: its replica may be incomplete');
     assert.equal(withLast({ ...complete, sum: { ...sum, low: 3 } }), 'blocked by n2: differs from n1');
     assert.equal(withLast({ ...complete, sum: { ...sum, count: 4 } }), 'blocked by n2: differs from n1');
     assert.equal(disagreement([{ node: n1, state: undefined }]), 'blocked by n1: no answer');

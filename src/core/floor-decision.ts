@@ -1,29 +1,29 @@
 /**
- * Decides how far a tombstone floor may rise, and reports what holds it back. Pure. The tombstone floor is the garbage collection
- * watermark: tombstones with timestamps up to it may be purged.
+ * Decides how far a tombstone floor may rise, and reports what holds it back. The tombstone floor is the garbage collection watermark:
+ * tombstones with timestamps up to it may be purged. All functions here are pure.
  *
- * Each member reports a closed timestamp (`promiseMs`): it will issue no new version at or before that time. So no node can deliver a
- * new version that is older than both the lowest closed timestamp and the oldest hint. If all replicas also hold the same versions up
- * to that time, and none has lost data, a purged key can never reappear.
+ * Each member reports a closed timestamp (`promiseMs`), at or before which it will issue no new version. So no node can deliver a new
+ * version that is older than both the lowest closed timestamp and the oldest hint. If all replicas also hold the same versions up to that
+ * time, and none has lost data, a purged key can never reappear.
  */
 
 import type { NodeId } from './config.ts';
 import { durationText } from './duration-text.ts';
 import { equalSums, type VersionSum } from './tree/version-sum.ts';
 
-/** A member's reply, or the lack of a reply. */
+/** A member's reply. `promiseMs` is undefined if the member did not reply. */
 export type MemberAnswer =
   | {
       readonly node: NodeId;
       readonly promiseMs: number;
       readonly oldestHint: { readonly target: NodeId; readonly wallMs: number } | undefined;
-      /** Partitions of which the member holds records without owning them. */
+      /** Partitions that the member does not own but still holds records for. */
       readonly foreign: readonly number[];
     }
   | {
       readonly node: NodeId;
       readonly promiseMs: undefined;
-      /** Milliseconds since the member was last heard; undefined if it never was. */
+      /** Milliseconds since the last message from the member; undefined if none has ever arrived. */
       readonly silentMs: number | undefined;
     };
 
@@ -31,7 +31,7 @@ export type FloorTarget =
   | { readonly kind: 'up-to'; readonly floorMs: number; readonly heldBackBy: string }
   | { readonly kind: 'blocked'; readonly reason: string };
 
-/** How far the members let the floor rise. */
+/** Computes the highest floor that the members' replies allow. */
 export function floorTarget(answers: readonly MemberAnswer[]): FloorTarget {
   let floorMs = Number.MAX_SAFE_INTEGER;
   let heldBackBy = '';
@@ -47,15 +47,15 @@ export function floorTarget(answers: readonly MemberAnswer[]): FloorTarget {
     const { oldestHint, node } = answer;
     if (oldestHint !== undefined && oldestHint.wallMs - 1 < floorMs) {
       floorMs = oldestHint.wallMs - 1;
-      heldBackBy = `a hint of ${node} for ${oldestHint.target}`;
+      heldBackBy = `a hint on ${node} for ${oldestHint.target}`;
     }
   }
   return { kind: 'up-to', floorMs: Math.max(0, floorMs), heldBackBy };
 }
 
 /**
- * Names a member that holds records of a partition without owning it. Such a member blocks the partition's floor, even if the
- * replicas are in sync.
+ * Describes a member that holds records of a partition without owning it; empty if there is none. Such a member keeps the partition's floor
+ * from rising, even if the replicas are in sync.
  */
 export function foreignHolder(answers: readonly MemberAnswer[], partition: number): string {
   const holder = answers.find(
@@ -65,8 +65,8 @@ export function foreignHolder(answers: readonly MemberAnswer[], partition: numbe
 }
 
 /**
- * A replica's Merkle hash (`sum`) of its versions up to the planned floor, and whether it has lost no acknowledged write
- * (`isVouched`). `state` is undefined if the replica did not reply.
+ * A replica's reply. `sum` is the Merkle hash of its versions up to the proposed floor. `isVouched` is true if the replica has lost no
+ * acknowledged write. `state` is undefined if the replica did not reply.
  */
 export interface OwnerAnswer {
   readonly node: NodeId;
@@ -78,7 +78,7 @@ export function disagreement(answers: readonly OwnerAnswer[]): string {
   const first = answers[0]?.state;
   for (const { node, state } of answers) {
     if (state === undefined || first === undefined) return `blocked by ${node}: no answer`;
-    if (!state.isVouched) return `blocked by ${node}: incomplete`;
+    if (!state.isVouched) return `blocked by ${node}: its replica may be incomplete`;
   }
   for (const { node, state } of answers) {
     if (state === undefined || first === undefined || !equalSums(state.sum, first.sum)) {

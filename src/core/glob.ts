@@ -48,14 +48,14 @@ export function literalStartOf(pattern: Uint8Array): Uint8Array {
   for (let at = 0; at < pattern.length; at++) {
     const byte = pattern[at] ?? 0;
     if (byte === star || byte === question || byte === bracket) break;
-    // A backslash at the end stands for itself.
+    // A trailing backslash is a literal.
     if (byte === backslash && at + 1 < pattern.length) at++;
     start.push(pattern[at] ?? 0);
   }
   return Uint8Array.from(start);
 }
 
-/** The position after the pattern element that matches the byte; negative if none does. */
+/** Matches one byte against the pattern element at `at`. Returns the position after that element, or -1 on a mismatch. */
 function matchOne(pattern: Uint8Array, at: number, byte: number): number {
   const wanted = pattern[at];
   if (wanted === undefined) return -1;
@@ -65,7 +65,7 @@ function matchOne(pattern: Uint8Array, at: number, byte: number): number {
   return wanted === byte ? at + 1 : -1;
 }
 
-/** An unclosed class extends to the end of the pattern, as in Redis. */
+/** Matches one byte against a character class. An unclosed class extends to the end of the pattern, as in Redis. */
 function matchClass(pattern: Uint8Array, start: number, byte: number): number {
   let at = start;
   const negated = pattern[at] === caret;

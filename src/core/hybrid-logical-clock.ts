@@ -1,18 +1,18 @@
 /**
- * Hybrid logical clock: 48 bits of wall milliseconds and a 16-bit counter.
+ * Hybrid logical clock: 48 bits of wall-clock milliseconds and a 16-bit counter.
  *
- * Source: Kulkarni, Demirbas et al., "Logical Physical Clocks", 2014. Each reading is greater than all readings that were issued or
- * observed before. A reading too far in the future is refused: it would win over all later writes from nodes with correct clocks.
+ * Source: Kulkarni, Demirbas et al., "Logical Physical Clocks", 2014. Each timestamp is greater than all timestamps issued or observed
+ * before it. A timestamp too far in the future is refused, because it would win over all later writes from nodes with correct clocks.
  *
- * Pure: the time and the limit are arguments. `replica/peers/node-clock.ts` supplies both, and makes the
- * clock survive a restart.
+ * This module does no I/O: callers pass in the current time and the maximum acceptable time. `replica/peers/node-clock.ts` supplies both,
+ * and keeps the clock monotonic across restarts.
  */
 
-/** One reading. Totally ordered by `compareTimes`. */
+/** A hybrid logical timestamp. Timestamps are totally ordered by `compareTimes`. */
 export interface HlcTime {
   /** Milliseconds since the Unix epoch, below 2^48. */
   readonly wallMs: number;
-  /** Orders readings within one millisecond, below 2^16. */
+  /** Orders timestamps within one millisecond; below 2^16. */
   readonly counter: number;
 }
 
@@ -22,13 +22,15 @@ export const hlcCounterMax = 0xffff;
 /** The maximum wall time that fits into 48 bits. */
 export const wallMsMax = 2 ** 48 - 1;
 
-/** Negative, zero or positive as `left` is before, equal to or after `right`. */
+/** Returns a negative number if `left` is earlier than `right`, zero if they are equal, and a positive number otherwise. */
 export function compareTimes(left: HlcTime, right: HlcTime): number {
   return left.wallMs - right.wallMs || left.counter - right.counter;
 }
 
 export class HybridLogicalClock {
-  /** The greatest reading so far, as two numbers. Keeping the observed object would keep its whole record in memory. */
+  /**
+   * The highest timestamp so far. It is stored as two numbers because a reference to an observed timestamp would keep its record in memory.
+   */
   #wallMs: number;
   #counter: number;
 
@@ -37,19 +39,19 @@ export class HybridLogicalClock {
     this.#counter = start.counter;
   }
 
-  /** The greatest reading so far. */
+  /** The highest timestamp issued or observed so far. */
   get last(): HlcTime {
     return { wallMs: this.#wallMs, counter: this.#counter };
   }
 
-  /** Wall milliseconds of `last`. */
+  /** The wall-clock part of `last`. */
   get lastMs(): number {
     return this.#wallMs;
   }
 
   /**
-   * Returns a reading greater than all earlier readings. For `count` readings it returns the first; the others continue its counter within
-   * the same millisecond. Returns undefined and changes nothing if it would lie past `limitMs`, where peers refuse it.
+   * Issues `count` consecutive timestamps within one millisecond, all greater than any earlier timestamp, and returns the first. Returns
+   * undefined and changes nothing if they would be later than `limitMs`, because peers would refuse them.
    */
   mint(nowMs: number, limitMs: number, count = 1): HlcTime | undefined {
     const first = this.#successor(nowMs, count);
@@ -59,7 +61,10 @@ export class HybridLogicalClock {
     return first;
   }
 
-  /** Adopts a reading from another node. Returns false and changes nothing if it lies past `limitMs`. */
+  /**
+   * Advances the clock to at least `seen`, a timestamp from another node. Returns false and changes nothing if `seen` is later than
+   * `limitMs`.
+   */
   observe(seen: HlcTime, limitMs: number): boolean {
     const { wallMs, counter } = seen;
     if (wallMs > limitMs) return false;
@@ -70,7 +75,7 @@ export class HybridLogicalClock {
     return true;
   }
 
-  /** The first of `count` readings after `last`. All of them fit into one millisecond. */
+  /** The first of `count` consecutive timestamps after `last`, chosen so that all of them fall in the same millisecond. */
   #successor(nowMs: number, count: number): HlcTime {
     if (nowMs > this.#wallMs) return { wallMs: nowMs, counter: 0 };
     if (this.#counter + count <= hlcCounterMax) return { wallMs: this.#wallMs, counter: this.#counter + 1 };

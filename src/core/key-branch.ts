@@ -3,7 +3,7 @@
  * a listing by prefix reads only the keys of that branch.
  *
  *   cart/1, cart/old/1    cart/
- *   @db1/cart:1           @db1/cart:     the prefix of a Redis database is no segment of its own
+ *   @db1/cart:1           @db1/cart:     a Redis database prefix does not count as a segment
  *   @db1/visits           @db1/
  *   visits, cart/         none           nothing follows the separator
  */
@@ -13,11 +13,11 @@ import type { Token } from './ring/token.ts';
 
 /** A filter that is evaluated on the index, without reading records. It may have false positives, which may differ between replicas. */
 export interface KeyFilter {
-  /** Selects the keys with this prefix, which is not empty; undefined selects none. */
+  /** Selects the keys with this non-empty prefix. If undefined, no keys are selected by prefix. */
   readonly prefix: Uint8Array | undefined;
-  /** Also selects all keys such as `{shop}`, which hold the key groups of hash tags. */
+  /** Also selects every key that is a bare hash tag, such as `{shop}`. Such a key stores the group of all keys with that tag. */
   readonly hasTags: boolean;
-  /** Also selects the keys with these tokens. */
+  /** Also selects the keys with these tokens (key hashes). */
   readonly tokens: readonly Token[];
 }
 
@@ -29,7 +29,7 @@ export interface BranchCount {
 
 export interface BranchList {
   readonly branches: readonly BranchCount[];
-  /** False if there may be further branches. */
+  /** False if branches may be missing from the list. */
   readonly isComplete: boolean;
 }
 
@@ -62,7 +62,7 @@ export function isTag(key: KeyBytes): boolean {
   return key.source[key.keyStart] === openBrace && closingBraceIn(key) === key.keyLength - 1;
 }
 
-/** Whether longer keys with this prefix may be tags. */
+/** Whether a longer key with this prefix could be a bare hash tag. */
 export function mayBeginTag(prefix: KeyBytes): boolean {
   return prefix.source[prefix.keyStart] === openBrace && closingBraceIn(prefix) < 0;
 }
@@ -72,7 +72,7 @@ function closingBraceIn({ source, keyStart, keyLength }: KeyBytes): number {
   return -1;
 }
 
-/** Length of a prefix such as `@db1/`; 0 without one. */
+/** Length of the key's Redis database prefix, such as `@db1/`; 0 if it has none. */
 function databaseLength({ source, keyStart, keyLength }: KeyBytes): number {
   if (source[keyStart] !== atSign) return 0;
   const text = String.fromCharCode(...source.subarray(keyStart, keyStart + Math.min(keyLength, 6)));

@@ -9,32 +9,34 @@ const mebibyte = 1024 * kibibyte;
 export const limits = {
   /** Maximum key length. Even when percent-encoded, such a key fits within the 16 KiB limit on HTTP headers. */
   keyBytesMax: 4 * kibibyte,
-  /** Space in an internode frame in addition to the value: header, key, actor and content type. */
+  /** Bytes allowed in an internode frame in addition to the value, for the header, key, writer id and content type. */
   frameOverheadBytes: 64 * kibibyte,
   /**
-   * Larger frames are split into fragments of this length, so that other frames can be sent in between. One fragment takes a millisecond at
-   * 1 Gbit/s.
+   * Maximum size of a frame fragment. Larger frames are split, so that other frames can be interleaved. Sending one fragment takes a
+   * millisecond at 1 Gbit/s.
    */
   peerPieceBytes: 128 * kibibyte,
   /** Maximum bytes inspected to detect the protocol of a new connection. This exceeds the longest command name or URL scheme. */
   firstBytesMax: 64,
-  /** A peer connection has this long to complete its handshake. */
+  /** Timeout for the handshake of a peer connection. */
   handshakeTimeoutMs: 5_000,
-  /** A connected peer that was silent for this long may be dead: heartbeats come every 500 ms. */
+  /** A connected peer that has been silent for this long may be dead, since heartbeats arrive every 500 ms. */
   peerPresentMs: 3_000,
   /** The initial limit on client requests in flight, before a node has measured their latency. */
   admissionLimitStart: 256,
-  /** Minimum limit on client requests in flight: enough for a useful group commit on a slow disk. */
+  /** Minimum limit on client requests in flight. It keeps group commits large enough to be efficient on a slow disk. */
   admissionLimitMin: 32,
   /** Maximum limit on client requests in flight. Together with `admissionQueueMax` it makes up `requestsInFlightMax`. */
   admissionLimitMax: 4_096,
-  /** An average latency below this does not count as overload, since one batch of writes or other work on the machine can cause it. */
+  /** Minimum average latency that counts as overload. Lower latencies can be caused by a single write batch or by other processes. */
   admissionTargetMsMin: 40,
   /** Maximum partitions in a cluster. The placement table must fit in memory and in one message. */
   partitionsMax: 1 << 16,
   /** Maximum members in a cluster. With more, a full mesh of connections would cost too much. */
   membersMax: 256,
-  /** Maximum number of key prefixes with their own home region. It is small because each record's key is compared with all of them. */
+  /**
+   * Maximum number of key prefixes with their own home region. The limit is low because each record's key is compared with every prefix.
+   */
   homesMax: 64,
   /**
    * Maximum bytes in a group commit (one write, one fsync). A larger entry is written alone, so that small entries need not wait for it.
@@ -42,7 +44,7 @@ export const limits = {
   batchBytesMax: 1 * mebibyte,
   /** Maximum tombstone GC watermarks (floors) in one message. They take 10 KiB. */
   floorsPerMessage: 1_024,
-  /** Index slots that are read per time slice to compute the Merkle hash of a range. Reading them takes about a millisecond. */
+  /** Maximum index slots read per time slice when computing the Merkle hash of a range. Reading them takes about a millisecond. */
   treeSlotsPerTurn: 16_384,
   /**
    * Maximum versions in one page of `listVersions`, at 28 bytes each on the wire. A page may exceed it to include all versions of its last
@@ -53,7 +55,7 @@ export const limits = {
   hintBytesPerTargetMax: 256 * mebibyte,
   hintBytesMax: 1024 * mebibyte,
   hintReplayBatchMax: 1_024,
-  /** Replies up to this size are used to estimate a peer's latency. The time that larger replies take reflects bandwidth instead. */
+  /** Maximum size of a reply that is used to estimate a peer's latency. The time for a larger reply mostly reflects bandwidth. */
   sampledReplyBytesMax: 16 * kibibyte,
   /** Maximum token ranges in one anti-entropy request for Merkle hashes or version lists. They take 4 KiB. */
   treeRangesPerRequest: 256,
@@ -68,7 +70,8 @@ export const limits = {
   branchesMax: 4_096,
   branchBytesMax: 255,
   /**
-   * Maximum wait of a request in any per-key queue. This is long enough to wait out a slow command, and longer than most clients' timeouts.
+   * Maximum time that a request waits in any per-key queue. It is long enough to outlast a slow command, and exceeds most clients'
+   * timeouts.
    */
   queueWaitMsMax: 30_000,
   /** Maximum keys per internode message. It fits a full client pipeline, and takes the receiver about 0.1 ms to process. */

@@ -3,7 +3,7 @@ import { isError } from './errors.ts';
 
 export type MaybePromise<Value> = Value | Promise<Value>;
 
-/** Turns a synchronous throw of `ask` into a rejected promise. */
+/** Calls `ask`, and turns a synchronous exception into a rejected promise. */
 export function rejecting<Value>(ask: () => Promise<Value>): Promise<Value>;
 export function rejecting<Value>(ask: () => MaybePromise<Value>): MaybePromise<Value>;
 export function rejecting<Value>(ask: () => MaybePromise<Value>): MaybePromise<Value> {

@@ -1,21 +1,22 @@
 /**
  * Detects lost, rolled-back and cloned disks from a node's handshake.
  *
- * A `NodeLife` identifies one start of a node: its incarnation, a counter on its disk, and a random nonce. Two starts share an
- * incarnation only if the second disk does not know of the first start. So an earlier incarnation, or the same incarnation with a
- * different nonce, reveals a disk that was lost, restored from an older copy, or cloned to a second machine.
+ * A `NodeLife` identifies one start of a node by two numbers: the incarnation (a counter stored on disk) and a random nonce. An incarnation
+ * is reused only if the disk has no record of the earlier start. So an earlier incarnation, or the same incarnation with a different nonce,
+ * reveals a disk that was lost, restored from an older copy, or cloned to a second machine.
  *
- * A disk copy made since the latest start presents the next incarnation, like an ordinary restart. It is detected by its log instead:
- * the number of log entries only grows, even across restarts, so a log that is shorter than peers have seen has lost its tail.
- * Entries are counted per disk generation (`replica/peers/node-identity.ts`); a new generation restarts the count.
+ * A node that is restored from a copy made after its latest start presents the next incarnation, just as after an ordinary restart. This
+ * case is detected by the length of the log. The entry count only grows, even across restarts, so a count lower than peers have seen means
+ * that the log has lost its tail. Entries are counted per disk generation (`replica/peers/node-identity.ts`); a new generation restarts the
+ * count.
  *
- * Such a disk may lack acknowledged writes, so the node's "not found" is not trusted until it has synced with the other replicas.
- * Limitation: a copy that is written to and restarted before it meets any peer may pass this check.
+ * In all these cases the disk may lack acknowledged writes, so the node's "not found" replies are not trusted until it has synced with the
+ * other replicas. Limitation: a copy that is written to and restarted before it connects to any peer may pass this check.
  */
 
 /** One start of a node. Both fields are unsigned 32-bit integers. */
 export interface NodeLife {
-  /** Counts the starts of the node. The number is saved on its disk before it is used. */
+  /** The number of times that the node has started. It is persisted before it is used. */
   readonly incarnation: number;
   /** A random nonce for each start. */
   readonly life: number;
@@ -23,18 +24,20 @@ export interface NodeLife {
 
 /** The position of a node's log. */
 export interface LogMark {
-  /** Names the disk whose entries are counted. A disk that was lost or rolled back gets a new generation. See `isGeneration`. */
+  /**
+   * Identifies the disk whose entries are counted. A lost or rolled-back disk gets a new generation. For the format, see `isGeneration`.
+   */
   readonly generation: string;
-  /** The node's incarnation, as a peer knew it, when this generation began; 0 for the first generation of a disk. */
+  /** The node's latest incarnation known to a peer when this generation began; 0 for the first generation of a disk. */
   readonly since: number;
   /** Number of durable entries in the log, counted across restarts; at most `logEntriesMax`. */
   readonly entries: number;
 }
 
-/** More entries than any log has. */
+/** Upper bound on the entry count. No real log reaches it. */
 export const logEntriesMax = 2 ** 48 - 1;
 
-/** A start of a node, with the state of its log at the start or when it was last heard. */
+/** One start of a node, with its log position either at startup or as last reported. */
 export interface LoggedLife extends NodeLife {
   readonly log: LogMark;
 }
@@ -43,7 +46,7 @@ export interface LoggedLife extends NodeLife {
 export const incarnationMax = 0xffff_ffff;
 
 export type LifeVerdict =
-  /** The known incarnation, or a later incarnation after the known process has exited. */
+  /** The node presents the known incarnation, or a later incarnation whose predecessor has exited. */
   | 'welcome'
   /** The node's disk has no record of a start that peers have seen, or has lost part of its log. */
   | 'rolled-back'
@@ -51,7 +54,8 @@ export type LifeVerdict =
   | 'id-in-use';
 
 /**
- * Checks the incarnation that a node presents against the latest known incarnation. `isKnownPresent`: the known process was heard recently.
+ * Checks the incarnation that a node presents against the latest known incarnation. `isKnownPresent` is true if the process with the known
+ * incarnation has sent a message recently.
  */
 export function judgeLife(
   claimed: LoggedLife,
@@ -59,14 +63,14 @@ export function judgeLife(
   isKnownPresent: boolean,
 ): LifeVerdict {
   if (known === undefined || isSameLife(claimed, known)) return 'welcome';
-  // A complete copy of a disk looks like a restart of the original, but the original is still running.
+  // A cloned disk looks like a restart of the original node, except that the original is still running.
   if (isKnownPresent) return 'id-in-use';
   return claimed.incarnation > known.incarnation && continues(claimed.log, known.log)
     ? 'welcome'
     : 'rolled-back';
 }
 
-/** Whether a log has everything that the known log had, or belongs to a generation that began later. */
+/** Whether `log` is at least as long as `known` in the same generation, or belongs to a later generation. */
 function continues(log: LogMark, known: LogMark): boolean {
   if (log.since !== known.since) return log.since > known.since;
   return log.generation === known.generation && log.entries >= known.entries;
@@ -76,12 +80,12 @@ export function isSameLife(one: NodeLife, other: NodeLife): boolean {
   return one.incarnation === other.incarnation && one.life === other.life;
 }
 
-/** 1 to 32 lower-case letters and digits. */
+/** Whether a string is a valid generation id: 1 to 32 lower-case letters and digits. */
 export function isGeneration(text: string): boolean {
   return /^[a-z0-9]{1,32}$/.test(text);
 }
 
-/** For messages: `incarnation 7 (id 1f3a09bc)`. */
+/** Formats a `NodeLife` for messages: `incarnation 7 (id 1f3a09bc)`. */
 export function describeLife({ incarnation, life }: NodeLife): string {
   return `incarnation ${incarnation} (id ${life.toString(16).padStart(8, '0')})`;
 }

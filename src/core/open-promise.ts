@@ -4,7 +4,7 @@ export interface Deferred<Value> {
   readonly reject: (reason?: unknown) => void;
 }
 
-/** A promise with the functions that settle it: `Promise.withResolvers`, which Node 20 lacks. */
+/** Creates a promise together with its `resolve` and `reject` functions, like `Promise.withResolvers`, which Node 20 lacks. */
 export function createDeferred<Value>(): Deferred<Value> {
   let resolve: Deferred<Value>['resolve'] = () => {};
   let reject: Deferred<Value>['reject'] = () => {};

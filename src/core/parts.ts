@@ -7,14 +7,14 @@
 
 export type Parts<Result> = Generator<undefined, Result, undefined>;
 
-/** Short work returns its result directly. */
+/** The result itself if the work was short; otherwise a generator that computes the result in parts. */
 export type MaybeParts<Result> = Result | Parts<Result>;
 
 export function isInParts<Result>(work: MaybeParts<Result>): work is Parts<Result> {
   return work instanceof Object && 'next' in work && Symbol.iterator in work;
 }
 
-/** Passes a result to `next`, directly or after the last part. */
+/** Passes the result of `work` to `next`: immediately if it is available, otherwise after the last part has run. */
 export function afterParts<Result, Next>(
   work: MaybeParts<Result>,
   next: (result: Result) => Next,
@@ -23,8 +23,9 @@ export function afterParts<Result, Next>(
 }
 
 /**
- * Declared at top level, because a nested generator function would be created on each call. V8 then creates a hidden class for it, which
- * keeps that call's variables alive until the next full garbage collection. A getter in an object literal has the same effect.
+ * This function is declared at top level, because a nested generator function would be created anew on each call. V8 would give each
+ * instance a hidden class, which keeps the call's variables alive until the next full garbage collection. A getter in an object literal has
+ * the same effect.
  */
 function* partsBefore<Result, Next>(work: Parts<Result>, next: (result: Result) => Next): Parts<Next> {
   return next(yield* work);

@@ -1,31 +1,31 @@
 /**
  * Quorum arithmetic: decides when enough replicas of a key have replied.
  *
- * A key has two sets of owners (replicas): those `before` its partition moves, and those `after`. Every quorum must be met in both
- * sets
- * (joint consensus: Ongaro and Ousterhout 2014, §6). While nothing moves the two sets are equal, so callers need no other case.
+ * A key has two sets of owners (replicas): `before` and `after` its partition moves. Every quorum must be met in both sets (joint
+ * consensus: Ongaro and Ousterhout 2014, §6). If the partition is not moving, the two sets are equal, so callers need no special case.
  *
- * These are pure tallies, without messages and timers, like Riak's `riak_kv_get_core`. Their callers decide which node to ask next.
+ * Like Riak's `riak_kv_get_core`, these classes only count replies. They send no messages and set no timers; their callers decide which
+ * node to contact next.
  *
- * A replica vouches for a partition if it has lost no acknowledged write there, so that its "not found" can be trusted. A fallback is
- * a node that stands in for an unreachable owner in a sloppy quorum.
+ * A replica's reply is authoritative if the replica has lost no acknowledged write in the partition, so that its "not found" can be
+ * trusted. A fallback is a node that stands in for an unreachable owner in a sloppy quorum.
  */
 
 import type { NodeId } from './config.ts';
 import { compareVersions } from './record/merge.ts';
 import type { VersionDigest } from './record/record.ts';
 
-/** The nodes that must hold some records. */
+/** The nodes that must store a key or partition. */
 export interface Holders {
-  /** The owners of both sets. */
+  /** The union of `before` and `after`. */
   readonly owners: readonly NodeId[];
   readonly before: readonly NodeId[];
   readonly after: readonly NodeId[];
-  /** Whether the sets differ. */
+  /** Whether `before` and `after` differ. */
   readonly isMoving: boolean;
 }
 
-/** The owners `before` and `after` a move; without `after`, nothing moves. */
+/** Combines the owners `before` and `after` a partition move. Omit `after` if the partition is not moving. */
 export function jointOwners(before: readonly NodeId[], after = before): Holders {
   const added = after.filter((owner) => !before.includes(owner));
   const isMoving = added.length > 0 || after.length < before.length;
@@ -49,26 +49,28 @@ function fewest(counts: BothCounts): number {
   return Math.min(counts & 0xffff, counts >>> 16);
 }
 
-/** The sets in which a node counts. Unless `strict`, a fallback counts in both sets. */
+/** A node's contribution to the counts: 1 for each set that contains it. If `strict` is false, a fallback counts in both sets. */
 export function countsOf({ owners, before, after }: Holders, node: NodeId, strict = true): BothCounts {
   if (!strict && !owners.includes(node)) return inBoth;
   return (before.includes(node) ? inBefore : 0) + (after.includes(node) ? inAfter : 0);
 }
 
-/** The number of owners that meet a condition, in the set where fewer owners meet it. */
+/** Counts the owners that satisfy a predicate in each set, and returns the smaller count. */
 export function fewestOwners({ before, after }: Holders, areSo: (owner: NodeId) => boolean): number {
   return Math.min(before.filter(areSo).length, after.filter(areSo).length);
 }
 
-/** Tallies of requests that are sent to the same owners together. `index` is the position of a request. */
+/** Counts the replies to a batch of requests that are sent to the same owners. `index` is a request's position in the batch. */
 export class OwnerTallies {
   readonly #required: number;
-  /** Plain lists, since making a typed array costs more than counting a usual, short batch. */
+  /**
+   * Acknowledgements per request. This is a plain array because allocating a typed array costs more than tallying a typical small batch.
+   */
   readonly #agreed: BothCounts[];
-  /** Nodes that have not replied yet. */
+  /** Outstanding replies per request. */
   readonly #open: BothCounts[];
 
-  /** All owners are asked, and `required` of each set must acknowledge. */
+  /** Assumes that each request is sent to all owners. A quorum is `required` acknowledgements from each set. */
   constructor({ before, after }: Holders, required: number, requests = 1) {
     this.#required = required;
     this.#agreed = new Array<number>(requests).fill(0);
@@ -80,12 +82,12 @@ export class OwnerTallies {
     return fewest(this.#agreed[index] ?? 0);
   }
 
-  /** Adds a further node that was asked; `counts` are its sets. */
+  /** Records that the request was sent to an additional node. `counts` is the node's result from `countsOf`. */
   ask(counts: BothCounts, index = 0): void {
     this.#open[index] = (this.#open[index] ?? 0) + counts;
   }
 
-  /** Adds a node's reply, or notes that it will never reply; `counts` are its sets. */
+  /** Records a node's reply, or that the node will never reply. `counts` is the node's result from `countsOf`. */
   add(counts: BothCounts, isYes: boolean, index = 0): void {
     this.#open[index] = (this.#open[index] ?? 0) - counts;
     if (isYes) this.#agreed[index] = (this.#agreed[index] ?? 0) + counts;
@@ -100,18 +102,20 @@ export class OwnerTallies {
     return fewest((this.#agreed[index] ?? 0) + (this.#open[index] ?? 0)) >= this.#required;
   }
 
-  /** Whether `isMet` is final. */
+  /** Whether the outcome is decided: the quorum has been met, or can no longer be met. */
   isSettled(index = 0): boolean {
     return this.isMet(index) || !this.canBeMet(index);
   }
 
-  /** Whether all nodes have replied, so that `agreed` is final too. */
+  /** Whether no replies are outstanding, so that `agreed` can no longer change. */
   isOver(index = 0): boolean {
     return this.#open[index] === 0;
   }
 }
 
-/** One node's reply to a read. `isSure`: the node vouches for it. `digest` is undefined if the node holds nothing. */
+/**
+ * One node's reply to a read. `isSure` is true if the reply is authoritative. `digest` is undefined if the node has no version of the key.
+ */
 export interface ReadAnswer {
   readonly from: NodeId;
   readonly isSure: boolean;
@@ -119,10 +123,10 @@ export interface ReadAnswer {
 }
 
 /**
- * Tally of one read: R vouched replies, the newest version among them, and the nodes that lag.
+ * Tally of one read. It counts authoritative replies towards R, and tracks the newest version and the stale replicas.
  *
- * Only the owners `before` can vouch for earlier writes. But R of the owners `after` must also hold the version that a read returns,
- * or a later read might not find it.
+ * Only the owners in `before` are authoritative for earlier writes. But R of the owners in `after` must also hold the version that a read
+ * returns, or a later read might not find it.
  */
 export class ReadTally {
   readonly required: number;
@@ -131,14 +135,14 @@ export class ReadTally {
   readonly #answers = new Map<NodeId, ReadAnswer>();
   #newest: VersionDigest | undefined;
 
-  /** `strict`: only owners count. */
+  /** If `strict` is true, replies from fallbacks do not count. */
   constructor(required: number, holders: Holders, strict: boolean) {
     this.required = required;
     this.#holders = holders;
     this.#strict = strict;
   }
 
-  /** Number of vouched replies. */
+  /** Number of authoritative replies. */
   get answered(): number {
     return countBefore(this.#count([...this.#answers.values()]));
   }
@@ -147,19 +151,19 @@ export class ReadTally {
     return this.#newest;
   }
 
-  /** Adds a reply, replacing any earlier reply of this node. Returns whether it counts as vouched. */
+  /** Adds a reply, replacing any earlier reply from the same node. Returns whether the reply counts as authoritative. */
   add(answer: ReadAnswer): boolean {
     this.#answers.set(answer.from, answer);
     if (answer.digest !== undefined) this.expect(answer.digest);
     return countBefore(this.#count([answer])) > 0;
   }
 
-  /** Notes a version that was merged from several replies, and that may not be stored on any node yet. */
+  /** Records a version as the newest if it is newer than all seen so far. It may be a merge of several replies that no node stores yet. */
   expect(joined: VersionDigest): void {
     if (this.#newest === undefined || compareVersions(joined, this.#newest) > 0) this.#newest = joined;
   }
 
-  /** Notes that a replica has acknowledged a version. It now holds this version, unless it had reported a newer version. */
+  /** Records that a replica has acknowledged a version. The replica now counts as holding it, unless it had reported a newer version. */
   confirm(from: NodeId, version: VersionDigest): void {
     const held = this.#answers.get(from)?.digest;
     const isNewer = held !== undefined && compareVersions(held, version) > 0;
@@ -167,8 +171,8 @@ export class ReadTally {
   }
 
   /**
-   * Forgets a version that a replica refused as older than its tombstone GC watermark. The replies with that version become empty and
-   * unvouched.
+   * Forgets a version that a replica refused as older than its tombstone GC watermark. Replies with that version are then treated as empty
+   * and non-authoritative.
    */
   discard(version: VersionDigest): void {
     this.#newest = undefined;
@@ -182,7 +186,7 @@ export class ReadTally {
     return this.answered >= this.required;
   }
 
-  /** Number of vouched replies with the newest version. If no node holds a version, all vouched replies count. */
+  /** Number of authoritative replies with the newest version. If no node holds a version, all authoritative replies count. */
   get agreeing(): number {
     if (this.#newest === undefined) return this.answered;
     return fewest(this.#count([...this.#answers.values()].filter((answer) => this.#isNewest(answer))));
@@ -193,7 +197,7 @@ export class ReadTally {
     return [...this.#answers.values()].filter((answer) => !this.#isNewest(answer)).map(({ from }) => from);
   }
 
-  /** An unvouched reply still counts in the set `after`, for the version that it holds. */
+  /** Counts replies per set. A non-authoritative reply still counts in `after`, because it shows which version the node holds. */
   #count(answers: readonly ReadAnswer[]): BothCounts {
     let sum = 0;
     for (const { from, isSure } of answers) {

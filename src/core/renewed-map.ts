@@ -1,12 +1,12 @@
 /**
  * A map for a few short-lived entries, such as the keys with an update in flight.
  *
- * V8 keeps replacing the hash table of such a `Map`, and each old table refers to the next. Once one table reaches the old
- * generation, all later entries stay in memory until the next full garbage collection, even after they are deleted. So this class
- * moves the live entries to a new `Map` before that happens.
+ * As entries are added and deleted, V8 repeatedly reallocates a `Map`'s hash table, and each old table points to its successor. Once one
+ * table reaches the old generation, all later entries stay in memory until the next full garbage collection, even after they are deleted.
+ * So this class moves the live entries to a new `Map` before that happens.
  */
 
-/** Additions between two moves: enough to keep moves cheap, and too few for a table to reach the old generation. */
+/** Minimum insertions before the `Map` is replaced: enough to amortise the copy, but too few for a table to reach the old generation. */
 const additionsMin = 64;
 
 export class RenewedMap<Key, Value> implements Pick<Map<Key, Value>, 'get' | 'has' | 'delete' | 'size'> {

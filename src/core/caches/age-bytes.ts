@@ -1,20 +1,20 @@
 /**
- * A histogram of a cache's bytes by age (time since last use), from which the eviction age is chosen. Pure.
+ * A histogram of a cache's bytes by age (time since last use), used to choose the age at which keys are evicted.
  *
- * Buckets (`steps`) are logarithmic, 256 per doubling. A day after a cache was filled within minutes, nearly all of its bytes lie
- * in one bucket, and would be evicted together. So a second pass splits each full bucket into 256 parts.
+ * Buckets (`steps`) are logarithmic, with 256 per doubling of age. If a cache is filled within minutes, then a day later nearly all its
+ * bytes are in one bucket and would be evicted together. So a second pass splits each overfull bucket into 256 sub-buckets (`parts`).
  */
 
-/** The bytes from one age up to the age of the next piece. */
+/** One bar of the histogram: the bytes whose age is at least `ageMs` and below the `ageMs` of the next piece. */
 export type AgePiece = readonly [ageMs: number, bytes: number];
 
 const stepBits = 8;
 const steps = 2 ** stepBits;
 /** Enough buckets for ages of 2^48 milliseconds, the range of timestamps. */
 const stepsMax = steps * (48 - stepBits + 1);
-/** A bucket with more than this share of all bytes is full, and is split in the second pass. */
+/** A bucket with more than this fraction of all bytes is overfull, and is split in the second pass. */
 const shareMax = 1 / 128;
-/** Each piece but the last has at least this share of all bytes. */
+/** Adjacent buckets are merged until each `AgePiece` except the last has at least this fraction of all bytes. */
 const shareMin = 1 / 512;
 
 export class AgeBytes {
@@ -23,10 +23,10 @@ export class AgeBytes {
   #first = stepsMax;
   #last = -1;
   #total = 0;
-  /** The parts of full buckets. */
+  /** The sub-buckets of each overfull bucket. */
   readonly #parts = new Map<number, Float64Array>();
 
-  /** A negative age, caused by clock skew, counts as 0. */
+  /** Adds bytes in the first pass. A negative age, caused by clock skew, counts as 0. */
   add(ageMs: number, bytes: number): void {
     const step = stepOf(ageMs);
     this.#bytes[step] = (this.#bytes[step] ?? 0) + bytes;
@@ -35,7 +35,10 @@ export class AgeBytes {
     if (step > this.#last) this.#last = step;
   }
 
-  /** Whether some buckets are full. If so, the caller makes a second pass with `addPart`. */
+  /**
+   * Allocates sub-buckets for the overfull buckets, and returns whether there are any. If so, the caller makes a second pass with
+   * `addPart`.
+   */
   hasFullSteps(): boolean {
     const most = this.#total * shareMax;
     for (let step = this.#first; step <= this.#last; step++) {
@@ -49,12 +52,12 @@ export class AgeBytes {
     const step = stepOf(ageMs);
     const parts = this.#parts.get(step);
     if (parts === undefined) return;
-    // Parts begin at whole milliseconds.
+    // Sub-buckets start at whole milliseconds.
     const part = Math.floor(((Math.floor(ageMs) - startOf(step)) / widthOf(step)) * steps);
     parts[part] = (parts[part] ?? 0) + bytes;
   }
 
-  /** All counted bytes, the youngest first. */
+  /** Returns the histogram in ascending order of age. */
   pieces(): AgePiece[] {
     const least = this.#total * shareMin;
     const pieces: AgePiece[] = [];
@@ -75,7 +78,7 @@ export class AgeBytes {
   }
 }
 
-/** The pieces of several nodes in one list. */
+/** Merges the histograms of several nodes. */
 export function joinedPieces(all: readonly (readonly AgePiece[])[]): AgePiece[] {
   return all.flat().toSorted(([left], [right]) => left - right);
 }
@@ -97,7 +100,7 @@ export function ageToKeep(pieces: readonly AgePiece[], bytesMax: number): number
 /** The bucket of an age. Each age up to 255 ms has its own bucket. */
 function stepOf(ageMs: number): number {
   if (ageMs < steps) return Math.max(0, Math.floor(ageMs));
-  // Bitwise operators work on 32 bits.
+  // Scale large ages down, because bitwise operators work on only 32 bits.
   if (ageMs >= 2 ** 31) return stepOf(ageMs / 2 ** 16) + 16 * steps;
   const doublings = 31 - Math.clz32(ageMs) - stepBits;
   return steps * doublings + (ageMs >>> doublings);

@@ -1,14 +1,14 @@
 /**
- * The acceptor's rules: whether a replica may promise a ballot, or store a version, given what it has promised and accepted for the
- * key. docs/internals/consensus.md specifies them, and test/model searches them exhaustively.
+ * The Paxos acceptor's rules. They decide whether a replica may promise a ballot or store a version, given what it has already promised and
+ * accepted for the key. docs/internals/consensus.md specifies the rules, and test/model model-checks them.
  *
- * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain (non-consensus) writes share the register: a
- * replica stores them by last write wins, until it has promised or accepted a ballot. Every rule orders versions by ballot alone.
+ * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain (non-consensus) writes share the register: a replica
+ * applies them by last write wins until it has promised or accepted a ballot. Every rule orders versions by ballot alone.
  *
- * All functions are pure. Each returns a nack, or undefined if the replica may go ahead.
+ * All functions are pure. Each `judge…` function returns a nack, or undefined if the replica may proceed.
  *
- * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. Ballots are dots.
- * An intent is the provisional version that a multi-key transaction writes before it commits.
+ * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. Ballots are dots. An
+ * intent is the provisional version that a multi-key transaction writes before it commits.
  */
 
 import { hlcCounterMax } from '../hybrid-logical-clock.ts';
@@ -16,11 +16,11 @@ import { reservedBallotAgainst } from '../record/reserved-ballots.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { isUpToBase, type Ancestor } from '../record/history.ts';
 
-/** A version, as far as the rules depend on it. */
+/** The fields of a version that the rules depend on. */
 export interface BallotVersion {
   /** The ballot of a consensus version, or the timestamp of a plain write. */
   readonly dot: Dot;
-  /** True for a consensus version. */
+  /** True if the version was written through consensus. */
   readonly agreed: boolean;
 }
 
@@ -34,13 +34,13 @@ export interface AcceptorState {
   readonly held: HeldVersion | undefined;
   /** The highest ballot promised, on disk or in memory. */
   readonly promised: Dot | undefined;
-  /** Before its last crash the replica may have promised any ballot up to this time, in memory. 0 if it has promised none. */
+  /** Upper bound on the timestamps of ballots that were promised only in memory and lost in the last crash; 0 if there were none. */
   readonly lostPromisesMs: number;
-  /** The tombstone floor: promises up to it have expired, and tombstones up to it may have been collected. */
+  /** The tombstone floor (GC watermark). Promises at or below it have expired, and tombstones at or below it may have been purged. */
   readonly floorMs: number;
-  /** The eviction cutoff of the key's cache: versions up to it are evicted. 0 outside of caches. */
+  /** The eviction cutoff of the key's cache: versions at or below it are evicted. 0 if the key is not in a cache. */
   readonly cutoffMs: number;
-  /** The replica is recovering lost data in this partition, so no proposer on this node builds on the local copy. */
+  /** True while the replica is recovering lost data in this partition. No proposer on this node builds on the local copy meanwhile. */
   readonly isRebuilding?: boolean;
 }
 
@@ -49,7 +49,7 @@ export interface Nack {
   readonly code: 'CLAIMED' | 'AGREED';
   /** The ballot that the next attempt has to exceed. */
   readonly dot: Dot;
-  /** The replica stores a promise of `dot`, which triggers a recovery round that brings the replicas in sync. */
+  /** If set, the replica must store a promise for `dot`. That promise triggers a recovery round, which brings the replicas in sync. */
   readonly needsRound?: true;
 }
 
@@ -58,13 +58,15 @@ export interface FastProposal {
   /** The version from which the proposer computed the new version; undefined if the proposer holds no version. */
   readonly base: Ancestor | undefined;
   /**
-   * True for an intent, or a rewrite of an absent key. Such a version must store the eviction cutoff, which its proposer may not
-   * know.
+   * True for an intent, or for a tombstone that a round rewrites unchanged. If the key is absent, such a version must record the cache's
+   * eviction cutoff, which the proposer may not know.
    */
   readonly mayKeepAbsent?: boolean;
 }
 
-/** Phase 1 (prepare): a ballot is promised only if it is above the held version and every other promise. A duplicate prepare succeeds. */
+/**
+ * Phase 1 (prepare): promises a ballot only if it is higher than the stored version and every other promise. A duplicate prepare succeeds.
+ */
 export function judgePrepare(state: AcceptorState, ballot: Dot): Nack | undefined {
   const { held, promised } = state;
   if (held !== undefined && compareDots(ballot, held.dot) <= 0) return claimed(held.dot);
@@ -74,7 +76,7 @@ export function judgePrepare(state: AcceptorState, ballot: Dot): Nack | undefine
   return mayHavePromised(state, ballot) ? lostPromise(state) : undefined;
 }
 
-/** Phase 2: a prepared ballot is accepted unless a higher one was promised or is held. */
+/** Phase 2 (accept): accepts a prepared ballot unless the replica has promised or stored a higher ballot. */
 export function judgeAccept(state: AcceptorState, ballot: Dot): Nack | undefined {
   const version = { dot: ballot, agreed: true };
   if (isAboveHeld(state, ballot) && mayHavePromised(state, ballot)) return lostPromise(state);
@@ -82,8 +84,9 @@ export function judgeAccept(state: AcceptorState, ballot: Dot): Nack | undefined
 }
 
 /**
- * The fast path: both phases in one message. The proposer built its version on `base`, its own copy. So this replica must have nothing that
- * a prepare would have revealed: no later version, no other promise, and no later tombstone that it has collected.
+ * The fast path: both phases in one message. The proposer computed its version from `base`, its local copy, without a prepare. So this
+ * replica accepts only if a prepare would have revealed nothing new: no later version, no promise to another proposer, and no possibility
+ * that a later tombstone has been purged.
  */
 export function judgeFastAccept(
   state: AcceptorState,
@@ -102,7 +105,7 @@ export function judgeFastAccept(
   return reserved === undefined ? judgeAccept(state, ballot) : claimed(reserved);
 }
 
-/** A plain write, new or replayed from a hint, is taken only by a replica that has neither promised nor accepted anything. */
+/** Accepts a plain write, whether new or replayed from a hint, only if the replica holds neither a promise nor a consensus version. */
 export function judgePlainWrite(state: AcceptorState): Nack | undefined {
   const promise = standingPromise(state);
   if (promise !== undefined) return { code: 'AGREED', dot: promise };
@@ -110,10 +113,13 @@ export function judgePlainWrite(state: AcceptorState): Nack | undefined {
 }
 
 /**
- * A repair delivers a version that another replica holds. It acts like an accept of that version's ballot, except in two cases that
- * only a Paxos round can decide. First, a later plain version would replace a consensus version on which a proposer may be building.
- * Second, this replica may have promised a higher ballot before it crashed. A rebuilding replica accepts the version in both cases,
- * because the round might need its vote, and it can vote only once it has these versions.
+ * A repair delivers a version from another replica. It is treated as an accept of that version's ballot, except in two cases that only a
+ * Paxos round can decide:
+ * - A later plain version would replace a consensus version on which a proposer may be building.
+ * - This replica may have promised a higher ballot before it crashed.
+ *
+ * A replica that is recovering lost data accepts the version in both cases. The round might need its vote, and it cannot vote until it has
+ * received these versions.
  */
 export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
   const { held, floorMs } = state;
@@ -128,28 +134,28 @@ export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack 
   return belowPromise(state, dot);
 }
 
-/** The write-back of a read is a repair whose reply counts toward a quorum. */
+/** Checks a read's write-back, which is a repair whose acknowledgement counts towards a quorum. */
 export function judgeWriteBack(state: AcceptorState, version: BallotVersion): Nack | undefined {
   return judgeRepair(state, version) ?? belowHeld(state, version);
 }
 
-/** Whether a proposer may take the fast path from its own copy, the version with this dot, and promise a ballot to itself. */
+/** Whether a proposer may promise a ballot to itself and take the fast path. `base` is the dot of the local version that it builds on. */
 export function mayProposeFast({ held, promised }: AcceptorState, base: Dot | undefined): boolean {
   if (held === undefined || base === undefined) return held === base && promised === undefined;
   if (compareDots(held.dot, base) !== 0) return false;
   return promised === undefined || compareDots(promised, held.dot) <= 0 || marksIntent(promised, held);
 }
 
-/** Whether a replica takes part in consensus on a partition. */
+/** The state that decides whether a replica may vote in consensus on a partition. */
 export interface Standing {
   /**
-   * The replica has lost no data in the partition, or has been rebuilt since. By then, every ballot that
-   * it may have promised has timed out.
+   * True if the replica has lost no data in the partition, or has since been rebuilt. A rebuild finishes only after every ballot that the
+   * replica may have promised has timed out.
    */
   readonly vouches: boolean;
   /**
-   * The replica is joining the partition. It need not remember past promises: until it has all data, a quorum of the current replicas
-   * is required too.
+   * True if the replica is joining the partition. It may vote without knowing past promises, because a quorum of the existing replicas is
+   * also required until it has all the data.
    */
   readonly isPending: boolean;
 }
@@ -178,8 +184,8 @@ function belowPromise(state: AcceptorState, dot: Dot): Nack | undefined {
 }
 
 /**
- * A later version counts as an acknowledgement of an earlier version only if both are plain writes. A later consensus version might
- * not include the earlier write.
+ * Refuses a version that is older than the stored version, unless both are plain writes. Acknowledging it would be unsafe under consensus,
+ * because the later version might not include the earlier write.
  */
 function belowHeld({ held }: AcceptorState, { dot, agreed }: BallotVersion): Nack | undefined {
   const isBelow = held !== undefined && compareDots(dot, held.dot) < 0;
@@ -198,7 +204,7 @@ function lostPromise({ lostPromisesMs }: AcceptorState): Nack {
   return claimed({ wallMs: lostPromisesMs, counter: 0, actor: '' });
 }
 
-/** Whether a version is evicted, or was replaced by a tombstone that this replica has collected. */
+/** Whether a version has been evicted, or may have been replaced by a tombstone that this replica has since purged. */
 function mayBeForgotten({ held, floorMs, cutoffMs }: AcceptorState, { wallMs }: Ancestor): boolean {
   return wallMs <= cutoffMs || (held === undefined && wallMs <= floorMs);
 }

@@ -1,10 +1,10 @@
 /**
- * Decides whether a Paxos round incorporates a late write: a plain (non-consensus) write that is delivered from a hint after the
- * replicas have promised or accepted a ballot for its key (docs/internals/consensus.md).
+ * Decides whether a Paxos round incorporates a late write: a plain (non-consensus) write that is delivered from a hint after the replicas
+ * have promised or accepted a ballot for its key (docs/internals/consensus.md).
  *
- * Comparing ballots is not enough, because a round may rewrite an old value unchanged under a new ballot. So the late write's
- * timestamp is compared with the time at which a client last wrote the key. If the late write is newer, only such rewrites have
- * followed it. It is then inserted into the key's history at its own timestamp, and the round continues from there.
+ * Comparing ballots is not enough, because a round may rewrite an old value unchanged under a new ballot. So the late write's timestamp is
+ * compared with the time at which a client last wrote the key. If the late write is newer, then any later versions are only such rewrites.
+ * The write is then inserted into the key's history at its own timestamp, and the round builds on it.
  */
 
 import { compareTimes } from '../hybrid-logical-clock.ts';
@@ -25,17 +25,20 @@ export interface LateWrite {
   readonly tombstone: boolean;
 }
 
-/** The combined promises of a prepare quorum. */
+/** The combined replies of a prepare quorum. */
 export interface Prepared {
   /** The version with the highest ballot; undefined if the key is absent or evicted. */
   readonly base: VersionWithHistory | undefined;
-  /** The highest tombstone GC watermark. It never passes an undelivered hint, so an older write must come from a rolled-back disk. */
+  /**
+   * The highest tombstone GC watermark in the replies. The watermark never passes an undelivered hint, so a write below it must come from a
+   * rolled-back disk.
+   */
   readonly floorMs: number;
-  /** The highest cache eviction cutoff. If the key is absent, an evicted write could be as recent as this. */
+  /** The highest cache eviction cutoff in the replies. If the key is absent, it may have had a write up to this time that was evicted. */
   readonly cutoffMs: number;
 }
 
-/** The version from which the round continues, with the late write's content; undefined if the write is superseded. */
+/** Returns the version id and history under which the round adopts the late write; undefined if the write is superseded. */
 export function adoptLateWrite(
   late: LateWrite,
   { base, floorMs, cutoffMs }: Prepared,
@@ -51,8 +54,8 @@ export function adoptLateWrite(
   const valueWritten = base.history?.valueWritten;
   if (!late.tombstone || valueWritten === undefined || compareTimes(written, valueWritten) <= 0)
     return undefined;
-  // After this delete, clients only updated the expiry, which has no effect on a deleted key, so the delete still applies. The expiry
-  // updates stay in the history so that none is retried, and `written` never decreases.
+  // Since this late delete, clients have only changed the expiry. That has no effect on a deleted key, so the delete still applies. Keep
+  // the expiry updates in the history so that they are not retried, and keep `written` so that it never decreases.
   const older = withAncestor(ancestors.slice(1), ancestorOf(dot), isWhole);
   const history = {
     ancestors: older.slice(0, ancestorsMax),

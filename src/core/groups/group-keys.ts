@@ -1,5 +1,6 @@
 /**
- * Maps keys to their key groups (named-groups.ts), whose keys are updated atomically together. A key that keeps siblings is in no group.
+ * Maps keys to key groups (named-groups.ts). The keys of a group can be updated together atomically. A key that is configured to keep
+ * siblings (concurrent versions) never belongs to a group.
  */
 
 import type { KeyFilter } from '../key-branch.ts';
@@ -7,13 +8,15 @@ import { keyBytes, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';
 
-/** The key groups as a node knows them. They change only between configuration epochs, while no request is in flight. */
+/** A node's view of the key groups. It changes only between configuration epochs, while no request is in flight. */
 export class GroupKeys {
   readonly #siblings: Pick<SiblingKeys, 'has'>;
   #groups = new NamedGroups([]);
-  /** Whether all keys are stored in their groups. A key written before its group was configured stays outside until it is migrated. */
+  /**
+   * Whether all keys have been migrated into their groups. A key written before its group was configured is stored separately until then.
+   */
   isWhole = true;
-  /** Whether a new cluster is still starting: its groups are known, but clients cannot access their keys yet. */
+  /** True while a new cluster is starting, when the groups are known but clients cannot access their keys yet. */
   areAwaited = false;
 
   constructor(siblings: Pick<SiblingKeys, 'has'>, names: readonly string[] = []) {
@@ -21,7 +24,7 @@ export class GroupKeys {
     this.follow(names);
   }
 
-  /** `whole` names the groups whose migration is complete. */
+  /** Applies a new list of group names. `whole` lists the groups whose migration is complete. */
   follow(names: readonly string[], whole = names, areAwaited = false): void {
     this.areAwaited = areAwaited;
     this.isWhole = names.every((name) => whole.includes(name));
@@ -50,7 +53,7 @@ export class GroupKeys {
     return this.isAny && this.groupOf(key) !== undefined;
   }
 
-  /** The key of the record that holds the group of a key; undefined for a key outside of all groups. */
+  /** The key of the record that stores this key's group; undefined if the key is not in a group. */
   groupOf(key: KeyBytes): Uint8Array | undefined {
     const group = this.#groups.recordOf(key);
     if (group === undefined || this.#siblings.has(key) || this.#siblings.has(keyBytes(group)))

@@ -1,13 +1,12 @@
 /**
- * A key group is a set of keys that are updated atomically together. These are the possible group names, and the keys that each
- * covers:
+ * A key group is a set of keys that can be updated together atomically. These are the possible group names, and the keys that each covers:
  *
  *   {}       one group for each hash tag: `{shop}:stock` and `{shop}:sold` are in the group `{shop}`, as in a Redis Cluster
  *   bull:    one group of all keys with this prefix and no hash tag
  *   ''       one group of all other keys
  *
- * A group is stored in one record, whose key is the name of the group. That key belongs to the group too, so no other value can be
- * stored under it. The prefix of a Redis database (`SELECT`) is ignored: `@db1/{shop}:stock` is in the group `{shop}`.
+ * A group is stored in one record, whose key is the name of the group. A client key with that same name is itself a member of the group, so
+ * it cannot collide with the record. The prefix of a Redis database (`SELECT`) is ignored: `@db1/{shop}:stock` is in the group `{shop}`.
  */
 
 import type { KeyFilter } from '../key-branch.ts';
@@ -24,7 +23,7 @@ const databaseBytesMax = 6;
 
 export class NamedGroups {
   readonly #isByTag: boolean;
-  /** The group of all other keys comes last. */
+  /** The prefix groups, longest prefix first, so that the catch-all group comes last. */
   readonly #named: readonly {
     readonly begins: Uint8Array;
     /** The key of the group's record. */
@@ -37,7 +36,7 @@ export class NamedGroups {
     this.#named = names
       .filter((name) => name !== byTag)
       .toSorted((left, right) => right.length - left.length)
-      // A tag has at least one character, so the key `{}` itself is in the group of all other keys.
+      // The catch-all group is stored under the key `{}`. That key belongs to the catch-all group, because a hash tag cannot be empty.
       .map((name) => ({ begins: encoder.encode(name), record: encoder.encode(name === '' ? byTag : name) }));
   }
 
@@ -54,14 +53,14 @@ export class NamedGroups {
     return this.#named.map(({ record }) => record);
   }
 
-  /** Selects the records that may hold keys with a prefix, which is not empty. */
+  /** Builds an index filter for the records that may contain keys with this prefix. The prefix must not be empty. */
   filterFor(prefix: Uint8Array): KeyFilter {
     const tag = this.#isByTag ? tagOf(keyBytes(prefix)) : undefined;
     const groups = tag === undefined ? this.namedRecords : [tag];
     return { prefix, hasTags: this.#isByTag && tag === undefined, tokens: groups.map((key) => tokenOf(key)) };
   }
 
-  /** The key of the record that holds the group of a key; undefined for a key outside of all groups. */
+  /** The key of the record that stores this key's group; undefined if the key is not in a group. */
   recordOf(key: KeyBytes): Uint8Array | undefined {
     return (this.#isByTag ? tagOf(key) : undefined) ?? this.#namedFor(key);
   }
@@ -74,7 +73,7 @@ export class NamedGroups {
   }
 }
 
-/** The text from the first `{` to the next `}`, with both; undefined if there is nothing between them. */
+/** The key's hash tag: the bytes from the first `{` to the next `}`, including the braces. Undefined if the tag is missing or empty. */
 function tagOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array | undefined {
   const end = keyStart + keyLength;
   let start = keyStart;

@@ -12,21 +12,21 @@ import {
 } from './page.ts';
 
 export interface PageLimits {
-  /** A page is split above this size, unless a single entry fills it. */
+  /** A page larger than this is split, unless it has only one entry. */
   readonly pageBytesMax: number;
-  /** A larger value gets its own page, so that an edit of a neighbouring entry need not rewrite it. */
+  /** Maximum size of an inline value. A larger value gets its own page, so that editing a neighbouring entry does not rewrite it. */
   readonly inlineBytesMax: number;
   /** Up to this size, the root page holds all entries with their values. If absent, the root is split like any other page. */
   readonly rootBytesMax?: number;
 }
 
-/** A page smaller than this share of the limit is merged with its neighbour, if together they fill at most `joinedShareMax`. */
+/** A page below `shortShare` of the size limit is merged with its neighbour, if the result is at most `joinedShareMax` of the limit. */
 const shortShare = 1 / 4;
 const joinedShareMax = 3 / 4;
 /** Minimum number of children of an inner page. With only one, each tree level would have as many pages as the level below. */
 const branchesMin = 2;
 
-/** Where entries are being inserted. If a tree grows at one end, a split leaves the pages away from that end full. */
+/** Where entries are being inserted. If a tree grows at one end, a split fills all resulting pages except the page at that end. */
 export type GrowsAt = 'start' | 'end' | 'within';
 
 function pageLength(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inlineBytesMax'>): number {
@@ -99,7 +99,7 @@ function cut<Item>(
   return parts;
 }
 
-/** The branches that point to these pages. `key` is the separator key of the first. */
+/** Creates the branches (child pointers) for these pages. `key` is the separator key of the first page. */
 export function branchesOf(pages: readonly TreePage[], key: Uint8Array, limits: PageLimits): Branch[] {
   return pages.map((page, index) => {
     const before = pages[index - 1];
@@ -107,7 +107,7 @@ export function branchesOf(pages: readonly TreePage[], key: Uint8Array, limits: 
   });
 }
 
-/** The maximum size of an inline value in the root page: unlimited, if the whole page is small enough. */
+/** The maximum size of an inline value in the root page. There is no limit if the whole root fits in `rootBytesMax`. */
 export function inlineMaxOfRoot(root: TreePage, { inlineBytesMax, rootBytesMax }: PageLimits): number {
   if (root.kind !== 'leaf' || rootBytesMax === undefined) return inlineBytesMax;
   return pageLength(root, { inlineBytesMax: Infinity }) <= rootBytesMax ? Infinity : inlineBytesMax;
@@ -118,7 +118,7 @@ export function pagesBelow(root: TreePage, limits: PageLimits): number {
   return branchOf(root, new Uint8Array(0), limits, inlineMaxOfRoot(root, limits)).pages - 1;
 }
 
-/** Number of pages that the value of an entry fills; 0 if it is inline. */
+/** Number of pages that an entry's value occupies; 0 if the value is inline. */
 function pagesOfEntry(entry: Entry, limits: PageLimits, inlineMax: number): number {
   if (!needsPage(entry, inlineMax)) return partPages(entry);
   const { value } = entry;
@@ -145,7 +145,7 @@ function branchOf(
   return { key, below: page, entries, pages, expiresAtMs: leastExpiry(page), endsAtMs: greatestExpiry(page) };
 }
 
-/** Wall milliseconds at which the first entry below a page expires; 0 for never. */
+/** The earliest expiry time in a page's subtree; 0 if no entry expires. */
 export function leastExpiry(page: TreePage): number {
   let least = Infinity;
   for (const { expiresAtMs } of page.kind === 'leaf' ? page.entries : page.branches) {
@@ -154,7 +154,7 @@ export function leastExpiry(page: TreePage): number {
   return least === Infinity ? 0 : least;
 }
 
-/** Wall milliseconds at which the last entry below a page expires; 0 if some entry never expires, or if there are no entries. */
+/** The latest expiry time in a page's subtree; 0 if some entry never expires, or if there are no entries. */
 export function greatestExpiry(page: TreePage): number {
   let greatest = 0;
   for (const item of page.kind === 'leaf' ? page.entries : page.branches) {
@@ -165,7 +165,7 @@ export function greatestExpiry(page: TreePage): number {
   return greatest;
 }
 
-/** The shortest key that is greater than all keys of one page, and not greater than any key of the next. */
+/** The shortest separator key: greater than all keys in `before`, and not greater than any key in `page`. */
 function keyBetween(before: TreePage, page: TreePage): Uint8Array {
   if (page.kind === 'inner') return page.branches[0]?.key ?? new Uint8Array(0);
   const last = before.kind === 'leaf' ? before.entries.at(-1)?.key : undefined;
@@ -175,7 +175,7 @@ function keyBetween(before: TreePage, page: TreePage): Uint8Array {
   return first.slice(0, shared + 1);
 }
 
-/** Merges the branch at an index with a neighbour if its page has become small. `load` returns the page of a branch. */
+/** Merges the child page at `index` with a neighbour if it has become too small. `load` returns the page that a branch points to. */
 export function joinShort(
   branches: Branch[],
   index: number,

@@ -3,11 +3,11 @@
  *
  *   0  u48  wall milliseconds
  *   6  u16  counter
- *   8  u32  CRC-32 of the actor
- *  12  u16  number within the version, leaves first
+ *   8  u32  CRC-32 of the writer's id (`actor`)
+ *  12  u16  sequence number within the version; leaves are numbered first
  *
- * A version id (dot) is unique to one write, so a name is never used twice, and a page never changes. An unreferenced page stays
- * garbage, even if replaying an old log restores it.
+ * A version id is unique to one write, so a name is never reused and a page never changes. Once a page is unreferenced it is never
+ * referenced again, even if replaying an old log restores it.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint32, writeUint48 } from '../bytes.ts';
@@ -16,17 +16,17 @@ import { StoreError } from '../errors.ts';
 import type { HlcTime } from '../hybrid-logical-clock.ts';
 import type { Dot } from '../record/dot.ts';
 
-/** `nameBytes` bytes. */
+/** A page name, `nameBytes` bytes long. */
 export type PageName = Uint8Array;
 
 export const nameBytes = 14;
-/** Length of the part of a name that identifies the version. */
+/** Length of the name prefix that identifies the version. */
 export const versionNameBytes = 12;
 const pagesMax = 0x1_0000;
 
 const encoder = new TextEncoder();
 
-/** The part of a name that is common to all pages of a version. */
+/** The name prefix that all pages written by a version share. */
 export function versionName({ wallMs, counter, actor }: Dot): Uint8Array {
   const name = new Uint8Array(versionNameBytes);
   writeUint48(name, 0, wallMs);
@@ -35,13 +35,13 @@ export function versionName({ wallMs, counter, actor }: Dot): Uint8Array {
   return name;
 }
 
-/** Whether the name at an offset belongs to a version at or after this time. */
+/** Whether the page name at offset `at` was written by a version at or after the given time. */
 export function isNamedFrom(bytes: Uint8Array, at: number, { wallMs, counter }: HlcTime): boolean {
   const namedMs = readUint48(bytes, at);
   return namedMs === wallMs ? readUint16(bytes, at + 6) >= counter : namedMs > wallMs;
 }
 
-/** A name as short text, for maps. */
+/** Converts a name to a short string, for use as a `Map` key. */
 export function textOfName(name: PageName): string {
   const two = (at: number): number => readUint16(name, at);
   return String.fromCharCode(two(0), two(2), two(4), two(6), two(8), two(10), two(12));
@@ -52,7 +52,7 @@ export interface NewPage {
   readonly bytes: Uint8Array;
 }
 
-/** The pages that one version adds. Each comes after the pages to which it refers. */
+/** The pages that one version adds. Children come before their parents. */
 export class NewPages {
   readonly pages: NewPage[] = [];
   readonly #version: Uint8Array;
@@ -62,12 +62,12 @@ export class NewPages {
     this.#version = versionName(dot);
   }
 
-  /** Length of all pages. */
+  /** Total size of the pages in bytes. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Names a page. Throws `VALUE_TOO_LARGE` when there are no more names. */
+  /** Adds a page and returns its name. Throws `VALUE_TOO_LARGE` if the sequence numbers are exhausted. */
   add(bytes: Uint8Array): PageName {
     const number = this.pages.length;
     if (number === pagesMax) {

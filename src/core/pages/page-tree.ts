@@ -1,8 +1,9 @@
 /**
  * A counted, copy-on-write B+tree. Entries are ordered by key, or by position alone.
  *
- * An edit returns a new tree that shares all untouched pages, so earlier trees stay valid. New pages get their names when a
- * version is written (`write`). Each branch stores the number of entries below it, which gives positions and ranks.
+ * An edit returns a new tree that shares all untouched pages, so earlier trees stay valid. New pages are assigned their names (ids) when a
+ * version is written (`write`). Each branch (child pointer) stores the number of entries in its subtree, so entries can be looked up by
+ * position and ranked.
  *
  * Simplification: a small page is merged with one neighbour; entries are not otherwise rebalanced between pages.
  */
@@ -42,11 +43,11 @@ import { textOfName, type NewPages, type PageName } from './page-name.ts';
 export interface PageSource {
   /** The name of the stored tree to which the pages belong. */
   readonly name?: string;
-  /** Undefined if the page has to be fetched first. */
+  /** Returns a page, or undefined if it is not in memory and must be fetched first. */
   page(name: PageName): Page | undefined;
 }
 
-/** The source of a tree that was never written. */
+/** The page source for a tree that has never been stored. */
 export const noPages: PageSource = { page: () => undefined };
 
 /** Thrown by a read or an edit that needs pages that are not in memory. The caller loads them and retries. */
@@ -54,21 +55,21 @@ export class MissingPages extends Error {
   readonly names: readonly PageName[];
 
   constructor(names: readonly PageName[]) {
-    super(`${names.length} pages of a tree are not loaded`);
+    super(`${names.length} B+tree pages are not loaded`);
     this.names = names;
   }
 }
 
-/** A read reports at most this many missing pages at once, since all of them must be in memory for the retry. */
+/** Maximum number of missing pages that one read reports. It is limited because all of them must fit in memory for the retry. */
 const missingMax = 1_024;
 
-/** An edit writes one page per level; together they are about the size of a disk page. */
+/** The default page sizes. An edit writes one page per tree level, and together these add up to about one disk block. */
 export const pageLimits: PageLimits = { pageBytesMax: 1_024, inlineBytesMax: 256, rootBytesMax: 8_192 };
 
 const noBytes = new Uint8Array(0);
 const emptyLeaf: TreePage = { kind: 'leaf', entries: [] };
 
-/** Adds an entry, or replaces the one with its key. Without an entry, removes the one with this key. */
+/** An edit that inserts or replaces the entry for `key`, or removes it if `entry` is undefined. */
 export interface KeyEdit {
   readonly key: Uint8Array;
   readonly entry?: Entry | undefined;
@@ -103,7 +104,7 @@ export class PageTree {
     this.#limits = limits;
   }
 
-  /** Makes a tree of entries in ascending order of their keys. */
+  /** Builds a tree from entries that are sorted by key. */
   static of(entries: readonly Entry[], source: PageSource, limits: PageLimits = pageLimits): PageTree {
     const pages = cutPage({ kind: 'leaf', entries }, limits, 'end');
     return new PageTree(emptyLeaf, source, limits).#withRoots(pages, 'end');
@@ -119,17 +120,16 @@ export class PageTree {
     return pagesBelow(this.root, this.#limits);
   }
 
-  /** Wall milliseconds at which the first entry expires; 0 for never. */
+  /** The earliest expiry time of any entry; 0 if no entry expires. */
   get expiresAtMs(): number {
     return leastExpiry(this.root);
   }
 
-  /** Wall milliseconds at which the last entry expires; 0 if one never does, or if the tree is empty. */
+  /** The latest expiry time of any entry; 0 if some entry never expires, or if the tree is empty. */
   get endsAtMs(): number {
     return greatestExpiry(this.root);
   }
 
-  /** The entry of a key. */
   find(key: Uint8Array): Entry | undefined {
     let page = this.root;
     while (page.kind === 'inner') page = this.#below(branchAt(page.branches, indexOfKey(page.branches, key)));
@@ -137,8 +137,8 @@ export class PageTree {
   }
 
   /**
-   * Finds the entries of several keys, and reads each page once. If pages are missing, the error names
-   * all that are needed for the next level of these searches.
+   * Looks up several keys, reading each page only once. If pages are missing, the `MissingPages` error lists the next page that each lookup
+   * needs.
    */
   findEach(keys: readonly Uint8Array[]): (Entry | undefined)[] {
     const sorted = keys.map((key, index) => ({ key, index }));
@@ -165,14 +165,14 @@ export class PageTree {
     return found;
   }
 
-  /** The value of an entry, from its own page if it has one. */
+  /** Returns an entry's value, whether it is inline or on its own page. */
   valueOf(entry: Entry): Uint8Array {
     const content = this.contentOf(entry);
     if (content instanceof Uint8Array) return content;
     throw misplaced();
   }
 
-  /** The value of an entry, or the trees that it has instead. */
+  /** Returns an entry's value or its nested trees. */
   contentOf({ value }: Entry): Uint8Array | EntryTrees {
     if (value instanceof Uint8Array) return value;
     if (!isLong(value)) return this.#treesIn(value);
@@ -194,7 +194,7 @@ export class PageTree {
     return values;
   }
 
-  /** Number of entries with smaller keys. */
+  /** Number of entries whose keys are less than `key`. */
   rankOf(key: Uint8Array): number {
     let page = this.root;
     let rank = 0;
@@ -211,8 +211,8 @@ export class PageTree {
   }
 
   /**
-   * The entries from `start` to before `end`. `ahead` requests read-ahead: if pages are missing, the error also names the pages after
-   * the range.
+   * The entries from `start` to `end` (exclusive). `ahead` requests read-ahead: if pages are missing, the error also lists the pages that
+   * follow the range.
    */
   slice(start: number, end: number, ahead?: 'ahead'): Entry[] {
     const entries: Entry[] = [];
@@ -237,7 +237,7 @@ export class PageTree {
       if (before <= start) continue;
       const below = missing.try(() => this.#below(branch));
       if (below === undefined) continue;
-      // With a wrong count, a walk by positions would never end.
+      // A wrong count could make an iteration by position loop forever.
       if (countOf(below) !== branch.entries) throw miscounted();
       this.#collect(below, part, entries, missing);
     }
@@ -258,17 +258,17 @@ export class PageTree {
     return found;
   }
 
-  /** Adds an entry, or replaces the one with its key. */
+  /** Inserts an entry, or replaces the entry with the same key. */
   put(entry: Entry): PageTree {
     return this.edit([{ key: entry.key, entry }]);
   }
 
-  /** Removes the entry of a key, if there is one. */
+  /** Removes the entry with this key, if it exists. */
   remove(key: Uint8Array): PageTree {
     return this.edit([{ key }]);
   }
 
-  /** Makes many edits with distinct keys at once, and writes each edited page once. */
+  /** Applies a batch of edits with distinct keys, rewriting each affected page only once. */
   edit(edits: readonly KeyEdit[]): PageTree {
     const removed = edits.filter(({ entry }) => entry === undefined);
     const held = this.findEach(removed.map(({ key }) => key));
@@ -280,21 +280,21 @@ export class PageTree {
     return this.#withRoots(pages, growsAt);
   }
 
-  /** Inserts entries without keys before a position, or at the end. */
+  /** Inserts entries at a position, in a tree that is ordered by position. */
   insertAt(position: number, added: readonly Entry[]): PageTree {
     const { pages, growsAt } = this.#inserted(this.root, position, added, { isFirst: true, isLast: true });
     return this.#withRoots(pages, growsAt);
   }
 
-  /** Removes the entries from `start` to before `end`. Pages entirely inside the range need not be in memory. */
+  /** Removes the entries from `start` to `end` (exclusive). Pages entirely inside the range need not be in memory. */
   removeRange(start: number, end: number): PageTree {
     if (end <= start) return this;
     return this.#withRoots(this.#without(this.root, { start, end }), 'within');
   }
 
   /**
-   * Prepares the tree to be stored in the value whose current tree is `home`, or undefined for a new
-   * value. A tree whose pages belong to another value is copied whole.
+   * Prepares this tree to be stored in a value. `home` is that value's current tree, or undefined for a new value. If this tree's pages
+   * belong to a different value, all of them are copied.
    */
   within(home: PageTree | undefined): PageTree {
     const source = home === undefined ? noPages : home.#source;
@@ -326,7 +326,7 @@ export class PageTree {
     return { kind: 'leaf', entries };
   }
 
-  /** Names all new pages, the lowest first, and returns the bytes of the root. */
+  /** Assigns names to all new pages, bottom up, adds them to `pages`, and returns the encoded root. */
   write(pages: NewPages): Uint8Array {
     return encodePage(this.#namedRoot(this.root, pages));
   }
@@ -450,7 +450,7 @@ export class PageTree {
     joinShort(branches, index, { limits: this.#limits, load: (branch) => this.#below(branch) });
   }
 
-  /** Builds a tree over pages of one level, which replace the root. */
+  /** Builds a new tree from the sibling pages that replace the root, adding or removing levels as needed. */
   #withRoots(level: readonly TreePage[], growsAt: GrowsAt): PageTree {
     if (this.root.kind === 'leaf') {
       const entries = level.flatMap((page) => (page.kind === 'leaf' ? page.entries : []));
@@ -478,7 +478,7 @@ export class PageTree {
   }
 }
 
-/** Positions from `start` to before `end`, counted from the first entry below a page. */
+/** A range of positions from `start` to `end` (exclusive), relative to the first entry in a page's subtree. */
 interface PositionRange {
   readonly start: number;
   readonly end: number;
@@ -513,11 +513,11 @@ class MissingNames {
 }
 
 function misplaced(): StoreError {
-  return new StoreError('RECORD_INVALID', 'a tree has a page of an unexpected kind');
+  return new StoreError('RECORD_INVALID', 'invalid B+tree: a page has an unexpected type');
 }
 
 function miscounted(): StoreError {
-  return new StoreError('RECORD_INVALID', 'a tree has a page with an unexpected number of entries');
+  return new StoreError('RECORD_INVALID', 'invalid B+tree: a page has an unexpected number of entries');
 }
 
 function countOf(page: TreePage): number {
@@ -527,7 +527,7 @@ function countOf(page: TreePage): number {
   return entries;
 }
 
-/** The entries of a leaf after edits, which come in order of their keys. */
+/** Merges edits, sorted by key, into the entries of a leaf. */
 function mergedWith(entries: readonly Entry[], edits: readonly KeyEdit[]): readonly Entry[] {
   const merged: Entry[] = [];
   let copied = 0;
@@ -542,7 +542,7 @@ function mergedWith(entries: readonly Entry[], edits: readonly KeyEdit[]): reado
   return merged;
 }
 
-/** The index after `from` of the first item whose key is not less than `key`. */
+/** The index of the first item after `from` whose key is at least `key`. */
 function endBefore(
   items: readonly Pick<KeyEdit, 'key'>[],
   from: number,

@@ -1,16 +1,16 @@
 /**
- * B+tree pages and their encoding. Pages are immutable: an edit makes new pages (page-tree.ts).
+ * B+tree pages and their encoding. Pages are immutable: an edit creates new pages (page-tree.ts).
  *
- *   page    0  u8  kind: 0 leaf, 1 inner, 2 large value, 3 trees of an entry
+ *   page    0  u8  kind: 0 leaf, 1 inner, 2 large value, 3 nested trees of an entry
  *           1      entries, branches, the value, or the trees
  *   entry      key length, key, (length of the value) × 4 + 1 if the value has its own page + 2 if it expires,
- *              u48 expiry if it has one, the value, or the name of its page and the number of pages from there down
- *   branch     name of a page, (entries below) × 4 + 1 if one of them expires + 2 if all do, pages from there down,
+ *              u48 expiry if it has one, the value, or the name of its page and the number of pages in that subtree
+ *   branch     name of the child, (entries in its subtree) × 4 + 1 if any expires + 2 if all do, pages in its subtree,
  *              u48 earliest and u48 latest expiry if flagged, key length, key
- *   trees      length of the head, head, and for each tree the length of its root page, and that page
+ *   trees      length of the caller's header, that header, and for each tree the length of its root page and that page
  *
- * A branch is an inner page's pointer to a child. A page's name is its id (page-name.ts). Lengths and counts are varints: 7 bits a
- * byte, lowest first; the top bit says that another byte follows. The key of a branch is the shortest separator that is greater than
+ * A branch is an inner page's pointer to a child. A page's name is its id (page-name.ts). Lengths and counts are varints: 7 bits per byte,
+ * least significant first, with the top bit set if another byte follows. The key of a branch is the shortest separator that is greater than
  * all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
  */
 
@@ -21,38 +21,38 @@ import { isNamedFrom, nameBytes, type PageName } from './page-name.ts';
 
 export interface LongValue {
   readonly name: PageName;
-  /** Length in bytes; 0 for trees. */
+  /** Length of the value in bytes; 0 if the value consists of nested trees. */
   readonly length: number;
-  /** Number of pages that the value fills. */
+  /** Number of pages that the value occupies. */
   readonly pages: number;
 }
 
 /** Trees nested in an entry, such as a large list that is one of many keys in a key group. */
 export interface TreesPage {
   readonly kind: 'trees';
-  /** Bytes that the writer keeps beside the trees. */
+  /** An opaque header that the caller stores with the trees. */
   readonly head: Uint8Array;
   readonly roots: readonly TreePage[];
 }
 
 export interface Entry {
-  /** Empty in a tree that is ordered by position. */
+  /** The sort key; empty in a tree that is ordered by position. */
   readonly key: Uint8Array;
   /** Nested trees are moved to a page of their own when they are stored, and the value then becomes a `LongValue`. */
   readonly value: Uint8Array | LongValue | TreesPage;
-  /** Wall milliseconds; 0 for never. */
+  /** Expiry time in wall-clock milliseconds; 0 if the entry never expires. */
   readonly expiresAtMs: number;
 }
 
 export interface Branch {
   readonly key: Uint8Array;
-  /** A new page, or the name of a stored one. */
+  /** The child: the page itself if it is not stored yet, otherwise its name. */
   readonly below: TreePage | PageName;
   readonly entries: number;
   readonly pages: number;
-  /** The earliest expiry below this branch; 0 if nothing expires. */
+  /** The earliest expiry time in the subtree; 0 if no entry expires. */
   readonly expiresAtMs: number;
-  /** The latest expiry below this branch; 0 unless everything expires. */
+  /** The latest expiry time in the subtree; 0 if some entry never expires. */
   readonly endsAtMs: number;
 }
 
@@ -78,7 +78,7 @@ const kinds = ['leaf', 'inner', 'value', 'trees'] as const;
 const expiryBytes = 6;
 const noBytes = new Uint8Array(0);
 
-/** Whether these are the bytes of an inner page. */
+/** Whether an encoded page is an inner page. */
 export function isInnerPage(page: Uint8Array): boolean {
   return page[0] === kinds.indexOf('inner');
 }
@@ -92,7 +92,7 @@ export function isNamed(below: TreePage | PageName): below is PageName {
   return below instanceof Uint8Array;
 }
 
-/** The page below a branch if it is new; undefined if it is stored. */
+/** A branch's child page if it is not stored yet; otherwise undefined. */
 export function newPageBelow(branch: Branch): TreePage | undefined {
   if (branch instanceof StoredBranch) return undefined;
   const { below } = branch;
@@ -105,7 +105,7 @@ export interface PagePart {
   readonly pages: number;
 }
 
-/** The pages to which a page refers. A node that stores a page must have them too. */
+/** The pages that a page refers to. A replica that stores a page must also store these pages. */
 export function partsIn(page: Page): PagePart[] {
   switch (page.kind) {
     case 'leaf':
@@ -124,7 +124,10 @@ export function namesIn(page: Page): PageName[] {
   return partsIn(page).map(({ name }) => name);
 }
 
-/** The names in an encoded page, without decoding the rest. With `from`, only names of versions at or after that time. */
+/**
+ * Extracts the page names that an encoded page refers to, without decoding it fully. If `from` is given, returns only pages written at or
+ * after that time.
+ */
 export function namesInBytes(page: Uint8Array, from?: HlcTime): PageName[] {
   const kind = kinds[page[0] ?? kinds.length];
   const names: PageName[] = [];
@@ -155,7 +158,7 @@ export function needsPage(entry: Entry, inlineMax: number): boolean {
   return value instanceof Uint8Array ? value.length > inlineMax : !isLong(value);
 }
 
-/** Number of stored pages that the value of an entry fills; 0 if it is inline. */
+/** Number of stored pages that an entry's value occupies; 0 if the value is inline. */
 export function partPages(entry: Entry): number {
   if (entry instanceof StoredEntry) return entry.pages ?? 0;
   return isLong(entry.value) ? entry.value.pages : 0;
@@ -211,7 +214,7 @@ export function encodePage(page: Page): Uint8Array {
   return writer.end();
 }
 
-/** Reads a page. Throws `RECORD_INVALID` for invalid bytes. */
+/** Decodes a page. Throws `RECORD_INVALID` if it is malformed. */
 export function decodePage(bytes: Uint8Array): Page {
   const kind = kinds[bytes[0] ?? kinds.length];
   if (kind === 'value') return { kind, value: bytes.subarray(1) };
@@ -222,27 +225,27 @@ export function decodePage(bytes: Uint8Array): Page {
     const roots: TreePage[] = [];
     while (!reader.isAtEnd) {
       const root = decodePage(reader.text());
-      if (!isTreePage(root)) throw invalid(`tree that begins with a ${root.kind}`);
+      if (!isTreePage(root)) throw invalid(`the root of a nested tree is a "${root.kind}" page`);
       roots.push(root);
     }
     return { kind, head, roots };
   }
-  if (kind === undefined) throw invalid(`page of kind ${bytes[0] ?? 'none'}`);
+  if (kind === undefined) throw invalid(`unknown page type ${bytes[0] ?? 'none'}`);
   const branches: Branch[] = [];
   while (!reader.isAtEnd) branches.push(reader.branch());
-  if (branches.length === 0) throw invalid('inner page without branches');
+  if (branches.length === 0) throw invalid('an inner page has no children');
   return { kind, branches };
 }
 
-/** A stored leaf. It takes little more memory than its bytes until all of its entries are requested. */
+/** A stored leaf, decoded lazily. Until `entries` is accessed, it uses little more memory than its encoded bytes. */
 export class StoredLeaf implements Leaf {
   readonly kind = 'leaf';
-  /** Whether it refers to other pages. */
+  /** Whether the leaf refers to other pages. */
   readonly hasParts: boolean = false;
   readonly #bytes: Uint8Array;
   #entries: readonly Entry[] | undefined;
 
-  /** Throws `RECORD_INVALID` for invalid bytes. */
+  /** Throws `RECORD_INVALID` if the page is malformed. */
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     const reader = new PageReader(bytes, 1);
@@ -258,7 +261,7 @@ export class StoredLeaf implements Leaf {
     return entries;
   }
 
-  /** Finds the entry of a key in a leaf with ascending keys. */
+  /** Looks up a key. The leaf must be sorted by key. */
   find(key: Uint8Array): Entry | undefined {
     const reader = new PageReader(this.#bytes, 1);
     while (!reader.isAtEnd) {
@@ -272,14 +275,14 @@ export class StoredLeaf implements Leaf {
 }
 
 /**
- * An entry that is read in place from the bytes of its page. Most entries are only copied to another page, so the array views of key
- * and value, which are the main cost of decoding, are created on demand.
+ * An entry that is read in place from its encoded page. Creating subarrays for the key and value is the main cost of decoding, and most
+ * entries are only copied to another page, so the subarrays are created on demand.
  */
 class StoredEntry implements Entry {
   readonly expiresAtMs: number;
-  /** Length of the value; 0 for trees. */
+  /** Length of the value in bytes; 0 if the value consists of nested trees. */
   readonly length: number;
-  /** Number of pages that the value fills; undefined if it is inline. */
+  /** Number of pages that the value occupies; undefined if the value is inline. */
   readonly pages: number | undefined;
   readonly page: Uint8Array;
   readonly start: number;
@@ -319,7 +322,7 @@ class StoredEntry implements Entry {
   }
 }
 
-/** A branch in the bytes of its page, like `StoredEntry`. */
+/** A branch that is read in place from its encoded page, like `StoredEntry`. */
 class StoredBranch implements Branch {
   readonly entries: number;
   readonly pages: number;
@@ -362,7 +365,7 @@ class StoredBranch implements Branch {
 }
 
 function invalid(what: string): StoreError {
-  return new StoreError('RECORD_INVALID', `a tree has a ${what}`);
+  return new StoreError('RECORD_INVALID', `invalid B+tree: ${what}`);
 }
 
 function numberBytes(number: number): number {
@@ -387,7 +390,7 @@ class PageWriter {
     this.#bytes = new Uint8Array(length);
   }
 
-  /** The bytes, after all writes. */
+  /** Copies the pending range, and returns the encoded page. */
   end(): Uint8Array {
     this.#copy(noBytes, 0, 0);
     return this.#bytes;
@@ -403,7 +406,7 @@ class PageWriter {
     if (entry instanceof StoredEntry) return this.#copy(entry.page, entry.start, entry.end);
     this.#copy(noBytes, 0, 0);
     const { key, value, expiresAtMs } = entry;
-    if ('kind' in value) throw invalid('value without a name');
+    if ('kind' in value) throw invalid('cannot encode an entry before its nested trees are stored');
     this.text(key);
     this.number(value.length * 4 + (isLong(value) ? 1 : 0) + (expiresAtMs === 0 ? 0 : 2));
     this.#expiry(expiresAtMs);
@@ -416,7 +419,7 @@ class PageWriter {
     if (branch instanceof StoredBranch) return this.#copy(branch.page, branch.start, branch.end);
     this.#copy(noBytes, 0, 0);
     const { key, below, entries, pages, expiresAtMs, endsAtMs } = branch;
-    if (!isNamed(below)) throw invalid('branch without a name');
+    if (!isNamed(below)) throw invalid('cannot encode an inner page before its children are stored');
     this.#put(below);
     this.number(entries * 4 + (expiresAtMs === 0 ? 0 : 1) + (endsAtMs === 0 ? 0 : 2));
     this.number(pages);
@@ -475,7 +478,7 @@ class PageReader {
     return new StoredBranch(this.#bytes, this);
   }
 
-  /** Skips an entry. Returns the offset of the name in it, if it refers to another page. */
+  /** Skips an entry. If the entry refers to another page, returns the offset of that page's name. */
   passEntry(): number | undefined {
     this.passText();
     const head = this.number();
@@ -488,7 +491,7 @@ class PageReader {
     return at;
   }
 
-  /** Skips a branch. Returns the offset of its name. */
+  /** Skips a branch. Returns the offset of the child page's name. */
   passBranch(): number {
     const { at } = this;
     this.pass(nameBytes);
@@ -500,7 +503,7 @@ class PageReader {
     return at;
   }
 
-  /** Compares the bytes at this position with `other`, without advancing. */
+  /** Compares the length-prefixed byte string at the current position with `other`, without advancing. */
   compareText(other: Uint8Array): number {
     const place = this.at;
     const length = this.number();
@@ -535,7 +538,7 @@ class PageReader {
     let number = 0;
     for (let unit = 1; ; unit *= 0x80) {
       const byte = this.#bytes[this.at++];
-      if (byte === undefined || unit > 2 ** 42) throw invalid('page that ends too soon');
+      if (byte === undefined || unit > 2 ** 42) throw invalid('a page is truncated');
       number += (byte & 0x7f) * unit;
       if (byte < 0x80) return number;
     }
@@ -543,6 +546,6 @@ class PageReader {
 
   pass(length: number): void {
     this.at += length;
-    if (this.at > this.#bytes.length) throw invalid('page that ends too soon');
+    if (this.at > this.#bytes.length) throw invalid('a page is truncated');
   }
 }

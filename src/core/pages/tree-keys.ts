@@ -1,17 +1,17 @@
 /**
- * The sort keys of trees, encoded so that byte order equals logical order.
+ * The keys of the B+trees that store large collections, encoded so that byte order equals logical order.
  *
- *   by name    u32 hash of the name, name. The hash scatters elements that were added together, and lets a scan resume without state
+ *   by name    u32 hash of the name, name. The hash spreads out elements added together, and serves as a stateless scan cursor
  *   by score   8 bytes of the score, member
  */
 
 import { readUint32, writeUint32 } from '../bytes.ts';
 import { tokenOf } from '../ring/token.ts';
 
-/** Offset of the name after its hash, and of the member after its score. */
+/** The sizes of the hash prefix and the score prefix of a key. */
 export const [hashBytes, scoreBytes] = [4, 8];
 const signBit = 0x8000_0000;
-/** Shared by all calls, since creating a `DataView` would cost more than the rest of a call. */
+/** A shared scratch buffer. Creating a `DataView` for each call would cost more than the rest of the call. */
 const scoreView = new DataView(new ArrayBuffer(scoreBytes));
 
 export function keyOfName(name: Uint8Array): Uint8Array {
@@ -32,10 +32,10 @@ export function hashOfKey(key: Uint8Array): number {
   return readUint32(key, 0);
 }
 
-/** The key of a member with a score. Without a member it comes before all members with this score. */
+/** Encodes a score and a member as a key. If `member` is omitted, the key sorts before all members with this score. */
 export function keyOfScore(score: number, member: Uint8Array = new Uint8Array(0)): Uint8Array {
   const key = new Uint8Array(scoreBytes + member.length);
-  // Adding zero turns -0 into 0, which equals it.
+  // Adding zero normalises -0 to 0, so that both get the same key.
   scoreView.setFloat64(0, score + 0);
   const [high, low] = [scoreView.getUint32(0), scoreView.getUint32(4)];
   // Negative numbers sort in reverse byte order, so their bits are inverted.

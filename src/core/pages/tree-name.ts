@@ -1,10 +1,11 @@
 /**
- * The name of a tree consists of the token of its key and the version that created it. So a later tree
- * of the same key has a different name.
+ * The name of the B+tree that stores a large collection. It consists of the key's token (hash) and the id of the version that created the
+ * tree, so a later tree under the same key gets a different name.
  *
- *   .tree <16 hexadecimal digits of the token> <24 of the version>
+ *   .tree <16 hexadecimal digits of the token> <24 hexadecimal digits of the version id>
  *
- * A store keeps the pages in a key space with this name. Other key spaces are named after nodes, whose ids can't begin with a period.
+ * A store keeps the pages in a key space with this name. This cannot collide with other key spaces, which are named after nodes, because
+ * node ids cannot begin with a period.
  */
 
 import { textOfToken, type Token } from '../ring/token.ts';
@@ -16,7 +17,7 @@ const form = new RegExp(`^\\.tree[0-9a-f]{16}[0-9a-f]{${2 * versionNameBytes}}$`
 const tokenStart = '.tree'.length;
 const textOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
-/** `began` is the result of `versionName`. */
+/** Builds a tree name. `began` is the id of the version that created the tree, as encoded by `versionName`. */
 export function treeName(token: Token, began: Uint8Array): TreeName {
   let version = '';
   for (const byte of began) version += textOfByte[byte] ?? '';

@@ -45,7 +45,7 @@ export function encodeTreeValue(began: Uint8Array, roots: readonly Uint8Array[])
   return bytes;
 }
 
-/** Throws `FORMAT_UNSUPPORTED` for another format, and `RECORD_INVALID` for invalid bytes. */
+/** Decodes a tree value. Throws `FORMAT_UNSUPPORTED` for an unknown format, and `RECORD_INVALID` if the value is malformed. */
 export function decodeTreeValue(bytes: Uint8Array): TreeValue {
   const { began, roots } = splitTreeValue(bytes);
   const pages = roots.map((root) => {
@@ -64,7 +64,7 @@ export function splitTreeValue(bytes: Uint8Array): {
   if (bytes[0] !== format) {
     throw new StoreError(
       'FORMAT_UNSUPPORTED',
-      `a tree of format ${bytes[0] ?? 'none'}; this version reads ${format}`,
+      `unsupported B+tree format ${bytes[0] ?? 'none'}; this version reads format ${format}`,
     );
   }
   const roots: Uint8Array[] = [];
@@ -82,23 +82,26 @@ export function splitTreeValue(bytes: Uint8Array): {
 
 /** Number of pages below the roots. */
 export function pagesOf({ roots }: TreeValue): number {
-  // Stored trees have no large values inline.
+  // A stored tree already has its large values on separate pages, so no inline limit is needed.
   return roots.reduce(
     (sum, root) => sum + pagesBelow(root, { pageBytesMax: 0, inlineBytesMax: Infinity }),
     0,
   );
 }
 
-/** Approximate bytes that a tree takes in the store, by its number of pages. */
+/** Estimates the stored size of a tree in bytes from its page count. */
 export function storedBytes(pages: number): number {
   return pages * usualPageBytes;
 }
 
-/** The pages right below the roots. */
+/** The names of the pages that the roots refer to directly. */
 export function namesBelow({ roots }: TreeValue): PageName[] {
   return roots.flatMap(namesIn);
 }
 
 function invalid(): StoreError {
-  return new StoreError('RECORD_INVALID', 'the roots of a tree do not add up to its length');
+  return new StoreError(
+    'RECORD_INVALID',
+    'invalid B+tree: the root pages are malformed or do not match the length of the value',
+  );
 }

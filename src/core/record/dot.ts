@@ -8,11 +8,11 @@
 import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
 
 export interface Dot extends HlcTime {
-  /** 1 to 255 characters of printable ASCII without spaces and quotes: it is part of the ETag. */
+  /** The writer's id. It is part of the ETag, so it is limited to 1 to 255 printable ASCII characters, excluding space and `"`. */
   readonly actor: string;
 }
 
-/** Stands for "no version". It is earlier than every other dot. */
+/** A sentinel for "no version". It sorts before every other dot. */
 export const noDot: Dot = { wallMs: 0, counter: 0, actor: '' };
 
 /** The total order that decides which of two versions wins: time first, then actor. */
@@ -28,12 +28,12 @@ export function nodeOfActor(actor: string): string {
   return separator < 0 ? actor : actor.slice(0, separator);
 }
 
-/** Text form `wallMs-counter-actor`, used in ETags, logs and traces. */
+/** Formats a dot as `wallMs-counter-actor`, for ETags, logs and traces. */
 export function formatDot(dot: Dot): string {
   return `${dot.wallMs}-${dot.counter}-${dot.actor}`;
 }
 
-/** Parses the form of `formatDot`; undefined for invalid text. */
+/** Parses the output of `formatDot`. Returns undefined for invalid input. */
 export function parseDot(text: string): Dot | undefined {
   const match = /^(\d{1,15})-(\d{1,5})-([\x21\x23-\x7e]{1,255})$/.exec(text);
   if (match === null) return undefined;

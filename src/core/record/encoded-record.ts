@@ -1,4 +1,4 @@
-/** Reads single fields of an encoded record (record.ts) without decoding it. */
+/** Reads individual fields of an encoded record (record.ts) without decoding the whole record. */
 
 import { readUint16, readUint48 } from '../bytes.ts';
 import { StoreError } from '../errors.ts';
@@ -11,17 +11,17 @@ export function recordExpiryOffset(keyLength: number): number {
 }
 
 /**
- * The token of the encoded record from `start` to `end`, which must have been verified. Throws `RECORD_INVALID` for a key that
- * does not fit.
+ * Computes the token (key hash) of the encoded record from `start` to `end`. The record must already have been verified. Throws
+ * `RECORD_INVALID` if the key extends past `end`.
  */
 export function tokenOfEncoded(bytes: Uint8Array, start: number, end: number): Token {
   const keyStart = start + recordKeyOffset;
   const keyEnd = keyStart + readUint16(bytes, start + 6);
-  if (keyEnd > end) throw new StoreError('RECORD_INVALID', 'the key of a record lies past its end');
+  if (keyEnd > end) throw new StoreError('RECORD_INVALID', 'the key extends past the end of the record');
   return tokenOf(bytes, keyStart, keyEnd);
 }
 
-/** Whether the encoded record at `start`, which must have been verified, is a delete or has an expiry. */
+/** Whether the encoded record at `start` is a tombstone or has an expiry time. The record must already have been verified. */
 export function isEncodedDeleteOrExpiry(bytes: Uint8Array, start: number): boolean {
   const keyLength = readUint16(bytes, start + 6);
   const flags = bytes[start + recordKeyOffset + keyLength + 22] ?? 0;

@@ -1,15 +1,15 @@
 /**
- * Fingerprint = time and checksum of a version. Replicas compare fingerprints to find out whether they hold the same version
- * under a token.
+ * A fingerprint consists of a version's timestamp and checksum. Replicas compare fingerprints to find out whether they hold the same
+ * version for a token (key hash).
  *
- * The fingerprints of many tokens are one list of numbers, with three words for each:
+ * The fingerprints of many tokens are packed into one array of numbers, with three 32-bit words per fingerprint:
  *
  *   0 wall ms >>> 16   1 (wall ms & 0xffff) << 16 | counter   2 checksum
  *
- * Anti-entropy distinguishes versions by the same words (version-sum.ts). The checksum covers the key, actor, expiry and flags. No
- * version has the time 0, so that time marks a missing version, and the last word gives the reason: `nothing` or `unsure`.
+ * Anti-entropy distinguishes versions by the same words (version-sum.ts). The checksum covers the key, actor, expiry and flags. No version
+ * has timestamp 0, so 0 marks a missing version. The last word is then `nothing` (the key is absent) or `unsure` (the replica cannot tell).
  *
- * Words are signed, in lists of tokens too: V8 would allocate larger numbers on the heap.
+ * Words are signed, here and in token lists, because V8 would allocate numbers of 2^31 or more on the heap.
  */
 
 import type { HlcTime } from '../hybrid-logical-clock.ts';
@@ -19,7 +19,7 @@ import type { Token } from '../ring/token.ts';
 export const fingerprintWords = 3;
 export const tokenWords = 2;
 
-/** Values of the last word if the time is 0. */
+/** The values of the last word when the timestamp is 0. */
 const nothing = 0;
 const unsure = 1;
 
@@ -27,7 +27,7 @@ export function pushToken(tokens: number[], { high, low }: Token): void {
   tokens.push(high | 0, low | 0);
 }
 
-/** The tokens of many keys as a list with two words for each. */
+/** Packs the tokens of many keys into one array, with two words per token. */
 export function tokenList(keys: readonly { readonly token: Token }[]): number[] {
   const tokens = new Array<number>(tokenWords * keys.length);
   let at = 0;
@@ -38,10 +38,10 @@ export function tokenList(keys: readonly { readonly token: Token }[]): number[] 
   return tokens;
 }
 
-/** The fingerprints of one replica for many tokens. All methods take the position of a token. */
+/** One replica's fingerprints for a list of tokens. An `index` argument is the position of a token in that list. */
 export class Fingerprints {
   readonly words: number[];
-  /** Position for the next fingerprint. */
+  /** The offset in `words` at which the next fingerprint is written. */
   #end: number;
 
   constructor(words: number[] = []) {
@@ -49,7 +49,7 @@ export class Fingerprints {
     this.#end = words.length;
   }
 
-  /** Makes a list with space for `count` fingerprints; each must be added. */
+  /** Preallocates a list of `count` fingerprints. The caller must then add exactly that many. */
   static of(count: number): Fingerprints {
     const fingerprints = new Fingerprints(new Array<number>(fingerprintWords * count));
     fingerprints.#end = 0;
@@ -65,7 +65,7 @@ export class Fingerprints {
     else this.#add((wallMs / 0x1_0000) | 0, ((wallMs & 0xffff) << 16) | counter, checksum | 0);
   }
 
-  /** Adds a version by the words of its index slot, beginning with the time. */
+  /** Adds a version's fingerprint directly from its index slot. `from` is the offset of the slot's timestamp. */
   addWords(slots: Uint32Array, from: number): void {
     const [high, low] = [slots[from] ?? 0, slots[from + 1] ?? 0];
     if (high === 0 && low < 0x1_0000) this.addUnsure();
@@ -81,7 +81,7 @@ export class Fingerprints {
     this.#add(0, 0, unsure);
   }
 
-  /** Adds the fingerprint at a position of another list. */
+  /** Appends a copy of the fingerprint at `index` in another list. */
   addSame({ words }: Fingerprints, index: number): void {
     const at = index * fingerprintWords;
     this.#add(words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0);
@@ -99,7 +99,7 @@ export class Fingerprints {
     return words[at] === others[at] && words[at + 1] === others[at + 1] && words[at + 2] === others[at + 2];
   }
 
-  /** The time of a version; 0 if there is none. */
+  /** The timestamp of the version at `index`; 0 if there is no version. */
   timeOf(index: number): HlcTime {
     const at = index * fingerprintWords;
     const low = this.words[at + 1] ?? 0;
@@ -107,7 +107,7 @@ export class Fingerprints {
     return { wallMs, counter: low & 0xffff };
   }
 
-  /** The latest time in the list. */
+  /** The latest timestamp in the list. */
   get newestTime(): HlcTime {
     const { words } = this;
     let newest = 0;

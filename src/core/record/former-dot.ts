@@ -1,16 +1,16 @@
 /**
  * Chooses the dot (version id: timestamp and writer) of an imported version, for example one from a backup or an export.
  *
- * The version cannot keep its original dot, since replicas refuse new versions with old timestamps. So it gets a timestamp of a few
- * seconds ago, whose last 26 bits encode the age of the value. A later import compares values by this age:
+ * The version cannot keep its original dot, since replicas refuse new versions with old timestamps. So it gets a timestamp from a few
+ * seconds ago, whose low 26 bits encode the age of the value. A later import uses this age to decide which value is newer.
  *
- *   actor    the coordinator's actor, followed by ~
- *   wallMs   begins with a block of 1,024 ms; its last 10 bits and the counter are 2^26 - 1 - age
- *   age      from the first write of the value to the end of the block, as a short floating-point number: exact up to
- *            an hour, to 41 ms after a day and to 15 s after a year
+ *   actor    the coordinator's writer id, followed by ~
+ *   wallMs   the high bits select a block of 1,024 ms; the low 10 bits and the 16-bit counter together hold 2^26 - 1 - age
+ *   age      the time from the original write to the end of the block, as a small floating-point number. It is exact up to
+ *            an hour, and accurate to 41 ms at one day and to 15 s at one year
  *
- * Within a block, the dot of a value that was written later is greater. Times of the first hour of
- * 1970 only occur in hand-written files, and are kept unchanged.
+ * Within a block, a value that was written later gets a greater dot. Times in the first hour of 1970 occur only in hand-written files, and
+ * are stored directly instead of as an age.
  */
 
 import type { Timing } from '../config.ts';
@@ -19,14 +19,16 @@ import type { Dot } from './dot.ts';
 
 const blockMs = 1_024;
 const ageCodes = 2 ** 26;
-/** Half of the ages that are stored without an exponent. */
+/** The number of codes per exponent. Ages below twice this value are encoded exactly. */
 const mantissas = 2 ** 21;
-/** Greater than the code of any age. */
+/** Write times below this limit are stored directly in the low 26 bits. Encoded ages always produce higher values there. */
 const earlyMs = 2 ** 22;
-/** The suffix of an imported version's actor. No node's actor ends with it: a disk generation has only letters and digits. */
+/**
+ * The suffix that marks an imported version's `actor`. An ordinary `actor` ends in a disk generation, which has only letters and digits.
+ */
 const mark = '~';
 
-/** Writes that may still be in flight have timestamps younger than this. An imported version must not replace them. */
+/** The maximum age of the timestamp of a write that may still be in flight. An imported version must not override such a write. */
 export function underWayMs({ requestTimeoutMs, clockSkewMsMax }: Timing): number {
   return 2 * requestTimeoutMs + clockSkewMsMax;
 }
@@ -37,8 +39,9 @@ export function formerMsMax(timing: Timing): number {
 }
 
 /**
- * The dot for importing a version whose original dot is `written`. The result is greater than `held`, the dot of the older value that
- * it replaces. Subject to that, it lies up to two seconds before `beforeMs`. A value written more recently keeps its timestamp.
+ * Returns the dot for an imported version whose original dot is `written`. The result is always greater than `held`, the dot of the older
+ * value that it replaces. If `held` allows, the result is within the two seconds before `beforeMs`. A value that was written more recently
+ * than that keeps its original timestamp.
  */
 export function formerDot(
   written: Dot,
@@ -56,7 +59,7 @@ export function formerDot(
   return { ...(isGreater ? place : successorOf(held)), actor: actor + mark };
 }
 
-/** Compares the times at which two values were first written, to the precision of their dots: negative if `held` is earlier. */
+/** Compares the original write times of two values, to the precision of their dots. The result is negative if `held` is earlier. */
 export function compareWritten(held: Dot, written: Dot): number {
   const time = writtenTime(written);
   if (!isFormer(held)) return compareTimes(held, time);
@@ -65,7 +68,7 @@ export function compareWritten(held: Dot, written: Dot): number {
   return compareTimes(held, timeInBlock(blockStartMs, time.wallMs));
 }
 
-/** The time at which a value was first written, to the precision of its dot. */
+/** The original write time of a value, to the precision of its dot. */
 export function writtenTime(dot: Dot): HlcTime {
   if (!isFormer(dot)) return { wallMs: dot.wallMs, counter: dot.counter };
   const blockStartMs = blockOf(dot.wallMs);
@@ -91,7 +94,7 @@ function successorOf({ wallMs, counter }: HlcTime): HlcTime {
   return counter < 0xffff ? { wallMs, counter: counter + 1 } : { wallMs: wallMs + 1, counter: 0 };
 }
 
-/** Codes grow with the age, which is rounded up. */
+/** Encodes an age, rounding it up. A greater age never gets a smaller code. */
 function codeOf(ageMs: number): number {
   const exponent = Math.max(0, Math.floor(Math.log2(ageMs / mantissas)));
   return exponent * mantissas + Math.ceil(ageMs / 2 ** exponent);

@@ -1,22 +1,22 @@
 /**
- * compat(level 4): before records had tagged fields, two fields were stored as fake ancestors. Such records are read forever,
- * and written until the cluster reaches compatibility level 5.
+ * compat(level 4): before records had tagged fields, `written` and `lastTransaction` were stored as fake entries in a version's list of
+ * ancestors. This format must stay readable forever, and is written until the cluster reaches compatibility level 5.
  *
- * A fake ancestor stores its time subtracted from the maximum time, so it is later than any real write. Its actor checksum says which
- * field it holds: a constant for `lastTransaction`, and a checksum of the newest real ancestor for `written`. That checksum detects a
- * stale `written`: level 1 nodes take the entry for a real ancestor, and copy it to later versions to which it does not apply.
+ * A fake ancestor stores the maximum timestamp minus its real timestamp, so it is later than any real write. Its `actorSum` identifies the
+ * field: a constant for `lastTransaction`, and a checksum of the newest real ancestor for `written`. That checksum detects a stale
+ * `written`. It is needed because level 1 nodes mistake the entry for a real ancestor, and copy it into later versions.
  */
 
 import { crc32 } from '../crc32.ts';
 import { compareTimes, wallMsMax, type HlcTime } from '../hybrid-logical-clock.ts';
 import type { Ancestor, History } from './history.ts';
 
-/** Stored on disk, so it must never change; hidden-fields.test.ts pins it. */
+/** The `actorSum` that identifies `lastTransaction`. It is stored on disk, so it must never change; hidden-fields.test.ts checks this. */
 const transactionMark = 0xb64c3d5f;
 const attemptMsMax = wallMsMax / 2;
 const encoder = new TextEncoder();
 
-/** Stores the fields as fake ancestors, keeping at most `countMax` ancestors in all. `valueWritten` is dropped. */
+/** Encodes the fields as fake ancestors, keeping at most `countMax` ancestors in total. `valueWritten` is dropped. */
 export function hideFields(history: History, countMax: number): History {
   const { repeats, written, lastTransaction } = history;
   const [newest, ...older] = history.ancestors;
@@ -57,7 +57,7 @@ function markOf(newest: Ancestor | undefined): number {
   return crc32(encoder.encode(JSON.stringify(named ?? {})));
 }
 
-/** Counts a time back from the maximum time; applied twice, it restores the time. */
+/** Subtracts a timestamp from the maximum timestamp. This function is its own inverse. */
 function fromTheEnd({ wallMs, counter }: HlcTime): HlcTime {
   return { wallMs: wallMsMax - wallMs, counter };
 }

@@ -1,9 +1,9 @@
 /**
  * The history of a consensus version: its most recent ancestors, newest first.
  *
- * A coordinator that got no reply to a write uses the history to find out whether the write took effect. Every consensus version
- * is built on the newest version that a prepare quorum holds. So the versions that took effect form one chain, and an attempt
- * that a later version has skipped never joins that chain.
+ * A coordinator that received no reply to a write uses the history to find out whether the write took effect. Every consensus version is
+ * built on the newest version that a prepare quorum holds. So the versions that took effect form a single chain. Once the chain has moved
+ * past an attempted write without including it, that write can never take effect.
  *
  * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. A rewrite is a
  * version that stores an unchanged value under a later ballot.
@@ -15,36 +15,36 @@ import { compareDots, type Dot } from './dot.ts';
 import { writtenTime } from './former-dot.ts';
 import type { TaggedFields } from './tagged-fields.ts';
 
-/** The dot of a version, with a CRC-32 of its actor to save space. */
+/** An ancestor's dot. The actor is replaced by its CRC-32 to save space. */
 export interface Ancestor extends HlcTime {
   readonly actorSum: number;
 }
 
 export interface History extends TaggedFields {
   /**
-   * At most `ancestorsMax`, or `treeAncestorsMax` for a B+tree. In a rewrite, the first ancestor is the version that wrote the value.
-   * Earlier rewrites of that value follow, newest first, because a client may have read the value under any of their dots. They can
-   * be told from real ancestors because their timestamps are later than that of the first ancestor.
+   * The ancestors: at most `ancestorsMax`, or `treeAncestorsMax` if the value is a B+tree. In a rewrite, the first entry is the version
+   * that originally wrote the value. Earlier rewrites of that value follow, newest first, because a client may have read the value under
+   * any of their dots. Unlike real ancestors, these rewrites have later timestamps than the first entry.
    */
   readonly ancestors: readonly Ancestor[];
-  /** Whether the list is complete: the last ancestor had no predecessor. */
+  /** True if the list is complete, meaning that its oldest ancestor had no predecessor. */
   readonly isWhole: boolean;
   /**
-   * The version is a rewrite: it repeats the value of its newest ancestor under a later ballot, for example after a failed
-   * condition. It is not a new link in the chain: a client that has seen the ancestor has seen this value.
+   * True if the version is a rewrite: it repeats the value of its newest ancestor under a later ballot, for example after a failed
+   * conditional write. A rewrite is not a new link in the chain, since a client that has seen the ancestor has seen the same value.
    */
   readonly repeats: boolean;
 }
 
-/** A version. Only a consensus version has a history. */
+/** A version's dot and history. Only consensus versions have a history. */
 export interface VersionWithHistory extends Dot {
   readonly history: History | undefined;
 }
 
 export const ancestorsMax = 8;
 /**
- * The limit for a tree. A tree may be a key group that many clients update through all nodes, so more
- * versions may follow before a coordinator checks the fate of its attempt.
+ * Maximum ancestors if the value is a B+tree. Such a value may be a key group that many clients update through all nodes, so more versions
+ * can be written before a coordinator checks the outcome of its attempt.
  */
 export const treeAncestorsMax = 64;
 /** Maximum number of rewrites in a history. More would displace the ancestors that show whether a write took effect. */
@@ -52,10 +52,10 @@ const repetitionsMax = 4;
 
 const encoder = new TextEncoder();
 
-/** Consecutive versions often have the same actor. */
+/** Caches the last actor's checksum, since consecutive versions often have the same actor. */
 let lastActor = { name: '', sum: 0 };
 
-/** The checksum that stands for an actor in histories. */
+/** The CRC-32 that represents an actor in histories. */
 export function sumOfActor(actor: string): number {
   if (lastActor.name !== actor) lastActor = { name: actor, sum: crc32(encoder.encode(actor)) };
   return lastActor.sum;
@@ -66,20 +66,20 @@ export function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
 }
 
 /**
- * When a client last wrote the key. A rewrite keeps that time, although its ballot is later. Rewrites come from recovery rounds,
- * failed conditions, transactions that only read the key or were aborted, and renewals of cached values. An imported value keeps its
- * original time.
+ * The time at which a client last wrote the key. A rewrite preserves this time, although its ballot is later. Rewrites are produced by
+ * recovery rounds, failed conditional writes, aborted transactions, transactions that only read the key, and renewals of cached values. An
+ * imported value keeps its original time.
  */
 export function writtenOf(version: VersionWithHistory): HlcTime {
   const { history } = version;
   if (history === undefined) return writtenTime(version);
-  // compat(level 4): a rewrite has no `written` field; the time is that of its first ancestor.
+  // compat(level 4): a rewrite has no `written` field, so use the timestamp of its first ancestor.
   return history.written ?? (history.repeats ? history.ancestors[0] : undefined) ?? version;
 }
 
 /**
- * The history of a version that is built on `held`, or is a rewrite of it. A version that replaces an
- * unreadable version starts an incomplete history.
+ * Builds the history for the successor of `held`. `repeats` is true if the successor is a rewrite. If `held` is unreadable, the result is
+ * an empty history that is marked incomplete.
  */
 export function historyAfter(
   held: VersionWithHistory | 'unreadable' | undefined,
@@ -88,7 +88,7 @@ export function historyAfter(
 ): History {
   if (held === undefined || held === 'unreadable')
     return { ancestors: [], isWhole: held === undefined, repeats: false };
-  // Read once, since each access decodes it.
+  // Read `history` only once, since each access decodes it.
   const { history, wallMs, counter, actor } = held;
   const { repetitions, chain } = partsOf(history);
   const repeatsAgain = repeats && history?.repeats === true;
@@ -111,7 +111,7 @@ export function historyAfter(
   };
 }
 
-/** Separates the links of the chain from the rewrites of its newest link (`repetitions`). */
+/** Splits the ancestors into the chain of real writes and the rewrites of the newest write (`repetitions`). */
 function partsOf(history: History | undefined): Record<'repetitions' | 'chain', readonly Ancestor[]> {
   if (history === undefined) return { repetitions: [], chain: [] };
   const { ancestors, repeats } = history;
@@ -121,7 +121,7 @@ function partsOf(history: History | undefined): Record<'repetitions' | 'chain', 
   return { repetitions: ancestors.filter((dot) => !isInChain(dot)), chain: ancestors.filter(isInChain) };
 }
 
-/** The version that this version was built on, or rewrites; undefined if there was none. */
+/** A version's immediate predecessor, which it was built on or rewrites; undefined if there is none. */
 export function baseOf({ history }: VersionWithHistory): Ancestor | undefined {
   const { repetitions, chain } = partsOf(history);
   return repetitions[0] ?? chain[0];
@@ -134,7 +134,7 @@ export function isUpToBase(held: Dot, base: Ancestor | undefined): boolean {
   return order < 0 || (order === 0 && isNamed(ancestorOf(held), base));
 }
 
-/** Whether a value comes from a plain write, followed by nothing but rewrites. */
+/** Whether the value comes from a plain (non-consensus) write, and has at most been rewritten since. */
 export function isPlainValue({ history }: VersionWithHistory): boolean {
   return (
     history === undefined || (history.repeats && !history.isWhole && partsOf(history).chain.length === 1)
@@ -147,7 +147,7 @@ export function valueTime(held: VersionWithHistory): HlcTime {
   return first ?? held;
 }
 
-/** Whether a client that has seen the version with this dot has seen this value. */
+/** Whether `dot` identifies `held` itself, or an earlier version whose value `held` only rewrites. */
 export function isValueOf(held: VersionWithHistory, dot: Dot): boolean {
   if (compareDots(held, dot) === 0) return true;
   if (held.history?.repeats !== true) return false;
@@ -160,12 +160,13 @@ function isNamed(left: Ancestor, right: Ancestor): boolean {
   return compareTimes(left, right) === 0 && left.actorSum === right.actorSum;
 }
 
-/** The fate of a write that got no reply. */
+/** The outcome of a write that received no reply. */
 export type Fate = 'took-effect' | 'never' | 'unknown';
 
 /**
- * Looks for an attempt in the history of the held version. The replicas have promised a higher ballot, so the attempt can no longer
- * be accepted. `floorMs` is their highest tombstone floor: below it, deleted keys may have been collected.
+ * Determines the outcome of an attempted write from the history of the stored version. The replicas must already have promised a higher
+ * ballot, so that the attempt can no longer be accepted. `floorMs` is their highest tombstone GC watermark; tombstones at or below it may
+ * have been purged.
  */
 export function fateOf(attempt: Dot, held: VersionWithHistory | undefined, floorMs: number): Fate {
   const beforeAll: Fate = attempt.wallMs > floorMs ? 'never' : 'unknown';
@@ -173,7 +174,7 @@ export function fateOf(attempt: Dot, held: VersionWithHistory | undefined, floor
   const order = compareDots(attempt, held);
   if (order >= 0) return order === 0 ? 'took-effect' : 'never';
   const { history } = held;
-  // A plain version doesn't name the version that it replaced.
+  // A non-consensus version does not record its predecessor.
   if (history === undefined) return 'unknown';
   const named = ancestorOf(attempt);
   const { chain } = partsOf(history);

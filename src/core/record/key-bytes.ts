@@ -1,4 +1,4 @@
-/** A key as a range of a larger array, to read it without a copy. */
+/** A key represented as a range of a larger array, so that it can be read without copying. */
 
 import { equalRanges } from '../bytes.ts';
 import type { Token } from '../ring/token.ts';
@@ -9,17 +9,17 @@ export interface KeyBytes {
   readonly keyLength: number;
 }
 
-/** A key and its token. */
+/** A key and its token (key hash). */
 export interface TokenKey extends KeyBytes {
   readonly token: Token;
 }
 
-/** A key that spans a whole array. */
+/** Wraps a whole array as `KeyBytes`. */
 export function keyBytes(key: Uint8Array): KeyBytes {
   return { source: key, keyStart: 0, keyLength: key.length };
 }
 
-/** Whether a key begins with a prefix, once its first `skippedBytes` are left out. */
+/** Whether a key begins with a prefix, ignoring the key's first `skippedBytes` bytes. */
 export function beginsWith(key: KeyBytes, prefix: Uint8Array, skippedBytes = 0): boolean {
   return (
     skippedBytes + prefix.length <= key.keyLength &&
@@ -27,14 +27,14 @@ export function beginsWith(key: KeyBytes, prefix: Uint8Array, skippedBytes = 0):
   );
 }
 
-/** A key as text with one character for each byte. Distinct keys have distinct texts. */
+/** Converts a key to a string with one character per byte. Distinct keys give distinct strings. */
 export function keyText({ source, keyStart, keyLength }: KeyBytes): string {
   let text = '';
   for (let at = keyStart; at < keyStart + keyLength; at++) text += String.fromCharCode(source[at] ?? 0);
   return text;
 }
 
-/** A key as an array of its own. */
+/** Returns the key as a `Uint8Array`, without copying it. */
 export function keyOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array {
   return keyLength === source.length ? source : source.subarray(keyStart, keyStart + keyLength);
 }

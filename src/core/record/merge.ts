@@ -1,10 +1,11 @@
 /**
- * Resolves all conflicts, except for keys that keep siblings (siblings/sibling-state.ts).
+ * Conflict resolution for all keys except those that keep siblings (siblings/sibling-state.ts).
  *
- * `mergeRecords` is commutative, associative and idempotent, so put, read repair, hinted handoff, anti-entropy, snapshot load and
- * log replay are all the same operation: carry a record to a replica and merge it there. Last write wins keeps the version that is
- * greater in a total order: dot first; if a fault gives one dot to two versions, tombstone, checksum, expiry and finally the
- * bytes decide, so that all replicas still converge.
+ * `mergeRecords` is commutative, associative and idempotent. So put, read repair, hinted handoff, anti-entropy, snapshot loading and log
+ * replay all reduce to one operation: send a record to a replica and merge it there.
+ *
+ * The last write wins: versions are ordered by their `dot` (timestamp, then writer id). If a fault gives two versions the same `dot`, the
+ * tie is broken by tombstone flag, checksum, expiry and finally the raw bytes, so that all replicas still converge.
  */
 
 import { compareBytes } from '../bytes.ts';
@@ -12,7 +13,7 @@ import { compareDots } from './dot.ts';
 import { assert } from '../errors.ts';
 import type { StoredRecord, VersionDigest } from './record.ts';
 
-/** The merge order of two versions by their digests; zero for equal digests. */
+/** Compares two versions by their digests. The greater version wins a merge; equal digests give zero. */
 export function compareVersions(left: VersionDigest, right: VersionDigest): number {
   return (
     compareDots(left.dot, right.dot) ||
@@ -22,14 +23,14 @@ export function compareVersions(left: VersionDigest, right: VersionDigest): numb
   );
 }
 
-/** The merged state of two records of the same key: one of them, unchanged. */
+/** Merges two records of the same key, and returns the winner unchanged. */
 export function mergeRecords(left: StoredRecord, right: StoredRecord): StoredRecord {
-  assert(compareBytes(left.key, right.key) === 0, 'only records of one key are merged');
+  assert(compareBytes(left.key, right.key) === 0, 'records to be merged must have the same key');
   const order = compareVersions(left.version, right.version) || compareBytes(left.bytes, right.bytes);
   return order >= 0 ? left : right;
 }
 
-/** Whether a replica that holds `held` would change by merging `incoming`. */
+/** Whether `incoming` would replace a replica's stored version, `held`. */
 export function supersedes(incoming: VersionDigest, held: VersionDigest | undefined): boolean {
   return held === undefined || compareVersions(incoming, held) > 0;
 }

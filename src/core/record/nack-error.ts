@@ -1,4 +1,4 @@
-/** The Paxos nack as an error: a replica refuses a record because it has promised or accepted a conflicting ballot. */
+/** A Paxos nack as an error. A replica throws it to refuse a record when it has promised or accepted a conflicting ballot. */
 
 import { StoreError } from '../errors.ts';
 import type { Dot } from './dot.ts';
@@ -7,12 +7,12 @@ export class NackError extends StoreError {
   /** The ballot that the next attempt has to exceed. */
   readonly dot: Dot;
 
-  /** `CLAIMED`: a higher promise or version exists. `AGREED`: the key is under consensus, and accepts no plain writes. */
+  /** `CLAIMED`: a higher promise or version exists. `AGREED`: the key is under consensus, and accepts no writes that bypass it. */
   constructor(code: 'CLAIMED' | 'AGREED', { wallMs, counter, actor }: Dot) {
     const why =
       code === 'CLAIMED'
         ? 'preempted by a higher ballot or version of the key'
-        : 'the key is under consensus';
+        : 'the key is under consensus, so the write needs a Paxos round with a higher ballot';
     super(code, `${why}: ${wallMs}-${counter}-${actor}`, { retryable: true });
     this.name = 'NackError';
     this.dot = { wallMs, counter, actor };

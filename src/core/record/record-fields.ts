@@ -1,4 +1,4 @@
-/** Checks the fields of a new version. */
+/** Validates the fields of a new version. */
 
 import type { Dot } from './dot.ts';
 import { StoreError } from '../errors.ts';
@@ -16,11 +16,11 @@ export interface VersionFields {
   readonly contentType?: string | undefined;
   readonly tombstone?: boolean;
   readonly expiresAtMs?: number | undefined;
-  /** Only for a consensus version. */
+  /** The version's ancestors. Only a consensus version has a history. */
   readonly history?: History | undefined;
-  /** The value is the root of a tree; needs a history. */
+  /** True if the value is the root of a B+tree. Requires `history`. */
   readonly isTree?: boolean | undefined;
-  /** The value is a write intent (write-intent.ts); needs a history. */
+  /** True if the value is a transaction's write intent (write-intent.ts). Requires `history`. */
   readonly isIntent?: boolean | undefined;
 }
 
@@ -28,23 +28,26 @@ export interface VersionFields {
 export function checkFields({ key, dot, contentType, expiresAtMs }: VersionFields): void {
   const { actor, wallMs, counter } = dot;
   if (key.length === 0 || key.length > keyBytesFormatMax) {
-    throw new StoreError('RECORD_INVALID', `key of ${key.length} bytes; allowed are 1 to 65535`);
+    throw new StoreError('RECORD_INVALID', `a key must be 1 to 65535 bytes long, not ${key.length}`);
   }
   checkActor(actor);
   if (!isWithin(wallMs, wallMsMax) || !isWithin(counter, 0xffff)) {
     throw new StoreError(
       'RECORD_INVALID',
-      `dot ${wallMs}-${counter} does not fit 48 bits of milliseconds and 16 of counter`,
+      `timestamp ${wallMs}-${counter} is out of range: the milliseconds must fit in 48 bits and the counter in 16`,
     );
   }
   checkExtras(contentType, expiresAtMs);
 }
 
-/** Checks the optional fields that a writer may set. */
+/** Validates the optional fields that a client may set. */
 export function checkExtras(contentType = '', expiresAtMs = 0): void {
   checkContentType(contentType);
   if (!isWithin(expiresAtMs, wallMsMax)) {
-    throw new StoreError('RECORD_INVALID', `expiry ${expiresAtMs} does not fit 48 bits of milliseconds`);
+    throw new StoreError(
+      'RECORD_INVALID',
+      `expiry time ${expiresAtMs} must be a whole number of milliseconds that fits in 48 bits`,
+    );
   }
 }
 

@@ -7,14 +7,17 @@ export const shortTextMax = 255;
 
 type IsAllowed = (code: number) => boolean;
 
-/** Shared by all records and digests. */
+/** Intern tables for actors and content types, shared by all records and digests. */
 export const actorTexts = new SharedTexts(isActorCharacter);
 export const contentTypes = new SharedTexts(isPrintable);
 
 /** Throws `RECORD_INVALID` for an invalid actor. */
 export function checkActor(actor: string): void {
   if (actor.length === 0 || actor.length > shortTextMax) {
-    throw new StoreError('RECORD_INVALID', `an actor has 1 to ${shortTextMax} bytes, not ${actor.length}`);
+    throw new StoreError(
+      'RECORD_INVALID',
+      `a writer id (actor) must be 1 to ${shortTextMax} bytes long, not ${actor.length}`,
+    );
   }
   if (!isText(actor, isActorCharacter)) throw unprintable();
 }
@@ -24,7 +27,7 @@ export function checkContentType(contentType: string): void {
   if (contentType.length > shortTextMax) {
     throw new StoreError(
       'RECORD_INVALID',
-      `a content type has at most ${shortTextMax} bytes, not ${contentType.length}`,
+      `a content type must be at most ${shortTextMax} bytes long, not ${contentType.length}`,
     );
   }
   if (!isText(contentType, isPrintable)) throw unprintable();
@@ -35,12 +38,12 @@ function isText(text: string, isAllowed: IsAllowed): boolean {
   return true;
 }
 
-/** Writes a checked text. */
+/** Writes a string that has already been validated. */
 export function writeText(bytes: Uint8Array, offset: number, text: string): void {
   for (let index = 0; index < text.length; index++) bytes[offset + index] = text.charCodeAt(index);
 }
 
-/** Throws `RECORD_INVALID` for a character that is not allowed; the caller has checked the bounds. */
+/** Reads and interns a string. Throws `RECORD_INVALID` if it contains an invalid character. The caller must check the bounds. */
 export function readText(texts: SharedTexts, bytes: Uint8Array, offset: number, length: number): string {
   const text = texts.read(bytes, offset, length);
   if (text === undefined) throw unprintable();
@@ -50,16 +53,16 @@ export function readText(texts: SharedTexts, bytes: Uint8Array, offset: number, 
 function unprintable(): StoreError {
   return new StoreError(
     'RECORD_INVALID',
-    'actor and content type must be printable ASCII, the actor without spaces and quotes',
+    'the content type and writer id (actor) must be printable ASCII, and the writer id must not contain spaces or double quotes',
   );
 }
 
-/** Printable ASCII only: a line break would inject an HTTP header. */
+/** Only printable ASCII is allowed, because a line break would permit HTTP header injection. */
 function isPrintable(code: number): boolean {
   return code >= 0x20 && code <= 0x7e;
 }
 
-/** An actor is a part of the quoted ETag, so it has no quotes and no spaces. */
+/** An actor appears inside a quoted ETag, so it must not contain double quotes or spaces. */
 function isActorCharacter(code: number): boolean {
   return isPrintable(code) && code !== 0x20 && code !== 0x22;
 }

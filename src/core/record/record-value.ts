@@ -1,14 +1,14 @@
-/** The value of a record as a range of its bytes, for copying without a view. */
+/** Reads properties of a record's value directly from the encoded bytes, so that callers can copy the value without a subarray. */
 
 import { readUint32 } from '../bytes.ts';
 import type { StoredRecord } from './record.ts';
 
-/** Length of the value, which ends with the record; 0 for a tombstone. */
+/** Length of the value, which is the last field of the record; 0 for a tombstone. */
 export function valueBytesOf({ source, versionStart }: StoredRecord): number {
   return readUint32(source, versionStart + 4);
 }
 
-/** Whether the writer gave the value a media type. */
+/** Whether the value has a content type. */
 export function hasContentType({ source, versionStart }: StoredRecord): boolean {
   return source[versionStart + 24] !== 0;
 }

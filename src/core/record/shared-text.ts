@@ -1,6 +1,6 @@
 /**
- * Interns the short strings that nearly all records share, such as actors and content types. Without this, creating strings
- * would be most of the work of decoding a small record. Equal strings also compare faster if they are the same object.
+ * Interns the short strings that nearly all records share, such as writer ids (actors) and content types. Creating these strings would
+ * otherwise dominate the cost of decoding a small record. Interned strings also compare faster.
  */
 
 type IsAllowed = (code: number) => boolean;
@@ -17,7 +17,7 @@ export class SharedTexts {
     this.#isAllowed = isAllowed;
   }
 
-  /** The text of these bytes; undefined if one of them is not allowed. The caller has checked the bounds. */
+  /** Returns the interned string for these bytes; undefined if they contain an invalid character. The caller must check the bounds. */
   read(bytes: Uint8Array, offset: number, length: number): string | undefined {
     if (length === 0) return '';
     const place = placeOf(bytes, offset, length);
@@ -34,7 +34,7 @@ export class SharedTexts {
   }
 }
 
-/** Hashes the length and the last bytes: the actors of one cluster differ at their ends, and content types in their lengths. */
+/** Hashes only the length, the last byte and the middle byte. Actors usually differ in their last bytes, and content types in length. */
 function placeOf(bytes: Uint8Array, offset: number, length: number): number {
   const last = offset + length - 1;
   return ((bytes[last] ?? 0) * 31 + (bytes[last - (length >>> 1)] ?? 0) * 7 + length) & (places - 1);

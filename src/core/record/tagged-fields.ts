@@ -1,5 +1,5 @@
 /**
- * The optional fields of a version, from compatibility level 5 on. Big-endian:
+ * The optional fields of a version, available from compatibility level 5. They are encoded as tag, length and content, big-endian:
  *
  *   field  0  u8   tag
  *          1  u16  length of the content
@@ -10,8 +10,8 @@
  *   2    valueWritten     the same
  *   3    lastTransaction  the same
  *
- * A reader skips tags that it doesn't know, so a later release can add a field that earlier releases
- * may ignore. A field that they must not ignore needs a new compatibility level.
+ * A reader skips tags that it doesn't know, so a later release can add a field that earlier releases may ignore. A field that is not safe
+ * to ignore requires a new compatibility level.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../bytes.ts';
@@ -19,18 +19,21 @@ import { StoreError } from '../errors.ts';
 import type { HlcTime } from '../hybrid-logical-clock.ts';
 
 export interface TaggedFields {
-  /** When a client last wrote the key, if the version's dot is not that time. Rewrites keep it; see `writtenOf`. */
+  /**
+   * The time at which a client last wrote the key, if that differs from the version's own timestamp. A Paxos round that rewrites the value
+   * unchanged preserves this time; see `writtenOf`.
+   */
   readonly written?: HlcTime | undefined;
-  /** When a client last wrote the value itself, if only its expiry has been updated since. */
+  /** The time at which a client last wrote the value itself. Set if only the expiry has been updated since then. */
   readonly valueWritten?: HlcTime | undefined;
   /**
-   * The ballot of the last multi-key transaction that the value depends on. With it, a region that lacks
-   * part of the transaction can refuse the rest (ring/homes.ts).
+   * The ballot of the last multi-key transaction that the value depends on. After a forced failover, a region uses it to reject late
+   * versions from a transaction that it may have received only in part (ring/homes.ts).
    */
   readonly lastTransaction?: HlcTime | undefined;
 }
 
-/** In the order of their tags, from 1. */
+/** The field names in tag order, starting at tag 1. */
 const names = ['written', 'valueWritten', 'lastTransaction'] as const;
 const headBytes = 3;
 const timeBytes = 8;
@@ -59,7 +62,7 @@ export function writeTagged(fields: TaggedFields, target: Uint8Array, start: num
   }
 }
 
-/** Reads the fields from `start` to before `end`. Throws `RECORD_INVALID` unless they fill exactly these bytes. */
+/** Reads the fields from `start` to `end` (exclusive). Throws `RECORD_INVALID` unless they fill the range exactly. */
 export function readTagged(source: Uint8Array, start: number, end: number): TaggedFields {
   const fields: { -readonly [Name in keyof TaggedFields]: HlcTime } = {};
   for (let at = start; at < end;) {
@@ -67,7 +70,7 @@ export function readTagged(source: Uint8Array, start: number, end: number): Tagg
     const next = content > end ? content : content + readUint16(source, at + 1);
     const name = names[(source[at] ?? 0) - 1];
     if (next > end || (name !== undefined && next - content !== timeBytes))
-      throw new StoreError('RECORD_INVALID', `the field with tag ${source[at]} has a wrong length`);
+      throw new StoreError('RECORD_INVALID', `the record field with tag ${source[at]} has an invalid length`);
     if (name !== undefined)
       fields[name] = { wallMs: readUint48(source, content), counter: readUint16(source, content + 6) };
     at = next;
