@@ -1,14 +1,14 @@
 /**
  * Many timers with the same delay, served by a single Node timer.
  *
- * Timers of equal delay fall due in the order in which they start, so a ring buffer holds them. Nearly all are cancelled long before
- * they are due, and starting and cancelling a timer here costs a quarter as much as with `setTimeout`. A slot is cleared when its
+ * Timers of equal delay expire in the order in which they were started, so they are kept in a ring buffer. Nearly all are cancelled long
+ * before they are due, and starting and cancelling a timer here costs a quarter as much as with `setTimeout`. A slot is cleared when its
  * timer fires or is cancelled, so the garbage collector can free the callback.
  */
 
 interface Entry {
   readonly dueMs: number;
-  /** Undefined after it has fired or was cancelled. */
+  /** Cleared when the timer fires or is cancelled. */
   callback: (() => void) | undefined;
 }
 
@@ -17,13 +17,13 @@ const slotsMin = 16;
 export class DelayQueue {
   readonly #delayMs: number;
   #slots: (Entry | undefined)[] = new Array<Entry | undefined>(slotsMin).fill(undefined);
-  /** Positions of the oldest timer and of the next free slot; both only grow. */
+  /** Positions of the oldest timer and of the next free slot. Both increase monotonically, and are masked to index `#slots`. */
   #head = 0;
   #tail = 0;
   #live = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  /** `delayMs` is a whole number within the range of Node's timers. */
+  /** `delayMs` must be an integer within the range that `setTimeout` accepts. */
   constructor(delayMs: number) {
     this.#delayMs = delayMs;
   }
@@ -48,7 +48,7 @@ export class DelayQueue {
   #end(entry: Entry): void {
     entry.callback = undefined;
     this.#live--;
-    // The Node timer stays for the next `start`, but lets the process exit.
+    // Keep the Node timer for the next `start`, but unref it so that the process can exit.
     if (this.#live === 0) this.#timer?.unref();
   }
 
@@ -74,7 +74,7 @@ export class DelayQueue {
         callback?.();
       }
     } finally {
-      // Runs even if a callback throws, since the other timers are still due.
+      // Re-arm the Node timer even if a callback throws, so that the remaining timers still fire.
       const next = this.#forgetEnded();
       if (next !== undefined && this.#timer === undefined) {
         this.#timer = setTimeout(this.#onTimer, Math.max(1, Math.ceil(next.dueMs - performance.now())));

@@ -3,7 +3,10 @@
 import { statSync } from 'node:fs';
 import { errorMessageOf } from '../core/errors.ts';
 
-/** A fingerprint of the files' metadata. It changes when a file, or a link to it, changes. A missing file has a fingerprint too. */
+/**
+ * Returns a fingerprint of the files' metadata. It changes when a file is modified or a symlink is retargeted. A missing file also has a
+ * fingerprint.
+ */
 export function stampOf(paths: readonly string[]): string {
   return paths
     .map((path) => {
@@ -18,8 +21,8 @@ export function stampOf(paths: readonly string[]): string {
 }
 
 /**
- * Whether a file that is bind-mounted into a container on its own was replaced on the host. The path then still works in the
- * container, but shows the old content.
+ * Whether a file that is individually bind-mounted into a container has been replaced on the host. In that case the path is still readable
+ * in the container, but shows the old content.
  */
 export function isReplacedOutside(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.nlink === 0;

@@ -1,79 +1,82 @@
-/** Limits of the real network and disk: peer connections, handshakes, locks. */
+/** Limits of the real (not simulated) network and disk: peer connections, handshakes and locks. */
 
 const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const networkLimits = {
   /**
-   * Bytes of frames that may wait for the socket of one peer. Further frames are refused, and writes become hints. The limit is 1.5 times
-   * the largest value.
+   * Maximum bytes queued for one peer's socket: 1.5 times the largest value size. Further frames are rejected, and writes for that peer are
+   * stored as hints.
    */
   peerQueueBytesMax: 96 * mebibyte,
   /**
-   * Frames up to this size are copied into one buffer with the other frames of their tick. Larger frames are written from their own memory,
-   * which is cheaper.
+   * Frames up to this size are copied into a buffer shared with the other frames sent in the same tick. Larger frames are written without
+   * copying, which is cheaper for them.
    */
   peerCopiedFrameBytesMax: 16 * kibibyte,
-  /** Size of the buffer that collects the frames for a peer: enough for a busy tick. */
+  /** Size of the buffer that batches outgoing frames for a peer. It fits the frames of one busy event loop tick. */
   peerSlabBytes: 64 * kibibyte,
   /** Backoff between attempts to reach a peer. The maximum is short enough to find a restarted node soon. */
   reconnectDelayMsMin: 50,
   reconnectDelayMsMax: 2_000,
   /**
-   * Interval at which a node dials disconnected peers that normally dial it, to find out whether it has been removed from the
-   * cluster.
+   * Normally only one node of each pair dials. While they are disconnected, the other node also dials at this interval, to find out whether
+   * it has been removed from the cluster.
    */
   knockEveryMs: 5_000,
-  /** After a connection that lasted this long, the backoff resets to its minimum. */
+  /** The reconnect backoff resets to its minimum once a connection has lasted this long. */
   connectionStableAfterMs: 5_000,
   /** Idle time after which the kernel sends TCP keepalive probes to a peer. */
   keepAliveProbeAfterMs: 10_000,
   /** Time allowed for sending queued frames when a node stops. */
   peerStopFlushMs: 500,
-  /** Minimum interval between two log lines about failing or refused connections of one peer. */
+  /** Minimum interval between log lines about failed or refused connections, per peer. */
   connectionLogIntervalMs: 1_000,
-  /** Number of remote addresses or nodes whose last refusal is remembered, so that each refusal is logged once. */
+  /**
+   * Maximum number of remote addresses or nodes whose last connection refusal is remembered, so that a repeated refusal is logged only
+   * once.
+   */
   connectionLogSourcesMax: 512,
-  /** Client and peer connections per node; each costs about 10 KiB. */
+  /** Maximum client and peer connections per node. Each uses about 10 KiB of memory. */
   connectionsMax: 10_000,
   /** Idle time after which the kernel sends TCP keepalive probes to a client, as in Redis. */
   tcpKeepAliveMs: 300_000,
   /**
-   * The listen backlog, if the system allows this size. Clients that timed out reconnect together, and a client that finds the backlog full
-   * retries only after a second.
+   * The listen backlog, which the operating system may cap. It is large because clients that have timed out reconnect all at once, and a
+   * client that finds the backlog full waits a second before retrying.
    */
   connectionsBacklogMax: 4_096,
-  /** Time after its first byte within which a connection must identify its protocol. */
+  /** Time allowed for a new connection to send enough bytes to identify its protocol, measured from its first byte. */
   firstBytesTimeoutMs: 10_000,
   /**
-   * Maximum of peer connections with an unfinished handshake; above it the oldest is closed. The limit is twice the number that a whole
-   * cluster opens at once.
+   * Maximum number of peer connections with an unfinished handshake. Above it, the oldest is closed. It is twice the number of connections
+   * that a whole cluster can open to one node concurrently.
    */
   peerHandshakesMax: 512,
   /** Minimum interval between two checks of a node's certificate files; a check takes 20 µs. */
   peerCertificateCheckMs: 5_000,
   /** Maximum size of a certificate file: enough for hundreds of certificates. */
   peerCertificateFileBytesMax: mebibyte,
-  /** Interval at which the holder of a data directory rewrites its lock file. Writing 200 bytes is cheap. */
+  /** Interval at which the process that has locked a data directory rewrites the lock file as a heartbeat. Each write is only 200 bytes. */
   lockTouchMs: 3_000,
   /**
-   * A lock holder in another container or on another machine counts as dead if its lock file stays unchanged for this long: five
-   * missed rewrites. After a crash, a node that restarts in a new container has to wait this long.
+   * A lock holder in another container or on another machine is presumed dead if its lock file stays unchanged for this long (five missed
+   * heartbeats). After a crash, a node that restarts in a new container has to wait this long.
    */
   lockStaleAfterMs: 15_000,
   /** Interval between checks of a lock file that may be stale. */
   lockWatchMs: 250,
-  /** Bytes of a removed large file that are freed at a time. Fsyncs wait meanwhile, on ext4 for a millisecond. */
+  /** A large file is deleted in steps that each free this many bytes. Each step blocks fsyncs, for about a millisecond on ext4. */
   removalPieceBytes: mebibyte,
-  /** Pause between two such pieces: 64 MiB take 0.2 s. */
+  /** Pause between the steps of deleting a large file. Deleting 64 MiB takes 0.2 s. */
   removalRestMs: 2,
   /**
    * Writes up to this size are synchronous: copying them to the page cache is faster than a thread pool call. Fsyncs stay
    * asynchronous.
    */
   synchronousWriteBytesMax: 256 * kibibyte,
-  /** Length of the pieces in which a copy for a backup is sent. The node serves other requests in between. */
+  /** Size of the chunks in which a backup snapshot is sent. The node serves other requests between chunks. */
   copyPieceBytes: 4 * mebibyte,
-  /** A backup copy without readers for this long is removed, since it holds disk space that compaction would free. */
+  /** A backup snapshot is deleted after this long without readers, because it pins disk space that compaction would otherwise free. */
   copyIdleMs: 600_000,
 } as const;

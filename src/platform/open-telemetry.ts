@@ -1,8 +1,7 @@
 /**
- * Sends spans to a collector, with the official packages of OpenTelemetry.
+ * Exports spans to a collector, using the official OpenTelemetry packages.
  *
- * Their usual environment variables configure the packages, which are loaded only if one of the variables
- * names a collector.
+ * The packages are configured by the standard `OTEL_*` environment variables, and are loaded only if a collector endpoint is set.
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
@@ -22,9 +21,9 @@ const packages = [
 const lastSpansMs = 2_000;
 const traceparentForm = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:$|-)/;
 
-/** Tracing that must be stopped before the process exits. */
+/** A tracer that must be stopped before the process exits. */
 export interface OpenTracing extends Tracing {
-  /** Sends the last spans. */
+  /** Flushes the remaining spans and shuts down. */
   stop(): Promise<void>;
 }
 
@@ -33,7 +32,7 @@ export interface TracedNode {
   readonly version: string;
 }
 
-/** Whether the environment asks for traces. */
+/** Whether the environment variables enable tracing. */
 export function isTracingWanted(environment: NodeJS.ProcessEnv): boolean {
   const isOff =
     environment['OTEL_SDK_DISABLED']?.toLowerCase() === 'true' ||
@@ -43,7 +42,7 @@ export function isTracingWanted(environment: NodeJS.ProcessEnv): boolean {
   return !isOff && endpoint !== '';
 }
 
-/** Begins to send spans. If the packages are missing, it logs a warning and returns undefined. */
+/** Starts exporting spans. If the packages are not installed, logs a warning and returns undefined. */
 export async function openTracing(node: TracedNode, observer: Observer): Promise<OpenTracing | undefined> {
   try {
     const [api, { detectResources, envDetector, resourceFromAttributes }, sdk, { OTLPTraceExporter }] =
@@ -65,7 +64,7 @@ export async function openTracing(node: TracedNode, observer: Observer): Promise
     });
     return new CollectedTracing(api, provider);
   } catch (error) {
-    const message = `no traces are collected: ${errorMessageOf(error)}. Run: npm install ${packages.join(' ')}`;
+    const message = `tracing is disabled: ${errorMessageOf(error)}. Run: npm install ${packages.join(' ')}`;
     observer.log('warn', 'traces.off', message);
     return undefined;
   }

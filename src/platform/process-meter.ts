@@ -1,8 +1,8 @@
 /**
- * Measures this process and the file system of its data directory, for metrics.
+ * Collects metrics on this process and on the file system of its data directory.
  *
- * Node's event-loop monitor keeps its maximum delay until it is reset, so several scrapers would disturb each other. Instead, the maximum
- * delay of each second goes into a cumulative histogram.
+ * Node's event loop monitor reports the maximum delay since its last reset, so resetting it on each scrape would make scrapers interfere
+ * with each other. Instead, each second's maximum delay is added to a cumulative histogram.
  */
 
 import { statfs } from 'node:fs/promises';
@@ -11,10 +11,13 @@ import { Durations } from '../core/durations.ts';
 import type { ProcessFigures } from '../frontends/http/monitoring/metric-table.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 
-/** Sampling interval of the monitor; the delays that it reports include this interval. Each sample wakes an idle node. */
+/**
+ * Sampling interval of the event loop monitor. The delays that it reports include this interval. A shorter interval would wake an idle node
+ * more often.
+ */
 const sampleEveryMs = 50;
 const windowMs = 1_000;
-/** Timeout for `statfs`. If the file system takes longer, for example because its server is down, the disk metrics are omitted. */
+/** Timeout for `statfs`. If the call takes longer, for example because an NFS server is down, the disk metrics are omitted. */
 const diskAnswersWithinMs = 1_000;
 
 type Disk = ProcessFigures['disk'];
@@ -26,10 +29,10 @@ export class ProcessMeter {
   readonly #monitor = monitorEventLoopDelay({ resolution: sampleEveryMs });
   readonly #eventLoopDelays = new Durations();
   #cancelWindow: CancelTimer;
-  /** At most one `statfs` call is in flight, since each call occupies a thread while the disk hangs. */
+  /** The `statfs` call in flight. Only one is allowed at a time, because each call blocks a thread while the disk hangs. */
   #asked: Promise<Disk> | undefined;
 
-  /** Begins to watch the event loop, until `stop`. */
+  /** Starts monitoring the event loop, until `stop` is called. */
   constructor(options: { readonly clock: Clock; readonly directory: string }) {
     this.#clock = options.clock;
     this.#directory = options.directory;
@@ -59,7 +62,7 @@ export class ProcessMeter {
   }
 
   #endWindow(): void {
-    // `max` is 0 if there was no sample since the last window.
+    // `max` is 0 if no sample was taken in this window.
     this.#eventLoopDelays.add(Math.max(0, this.#monitor.max / 1e6 - sampleEveryMs));
     this.#monitor.reset();
     this.#cancelWindow = this.#clock.startTimer(windowMs, () => this.#endWindow());

@@ -1,18 +1,18 @@
 /**
- * The clock of this machine.
+ * The real clock of this machine.
  *
- * A Node timer counts from a whole millisecond, so it may fire up to one millisecond early, and a delay above 2^31 ms fires at once. The
- * `Clock` port guarantees "at least", so an early timer waits again for the rest.
+ * Node's timers round their start time to a whole millisecond, so they may fire up to 1 ms early. With a delay above 2^31 ms they fire
+ * immediately. The `Clock` interface guarantees that a timer never fires early, so an early timer is re-armed for the remaining time.
  */
 
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import { DelayQueue } from './delay-queue.ts';
 
-/** Longest delay of Node's timers. */
+/** The longest delay that `setTimeout` supports. */
 const nodeDelayMsMax = 2 ** 31 - 1;
 /**
- * Delays up to this length are rounded up to whole milliseconds and use a `DelayQueue`. The limit bounds the number of queues, which
- * are never freed.
+ * Delays up to this length are rounded up to whole milliseconds and use one `DelayQueue` per delay. The limit bounds the number of queues,
+ * which are never freed.
  */
 const queuedDelayMsMax = 4_096;
 

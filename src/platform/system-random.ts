@@ -1,6 +1,6 @@
 /**
- * Random numbers from the operating system, drawn a page at a time: a call costs nanoseconds instead of
- * the microsecond of `crypto.randomInt`.
+ * Random numbers from the operating system, fetched in 4 KiB batches. A call takes nanoseconds, whereas `crypto.randomInt` takes a
+ * microsecond.
  */
 
 import { randomFillSync } from 'node:crypto';
@@ -13,7 +13,7 @@ export class SystemRandom implements Random {
   readonly #words = new Uint32Array(wordsPerDraw);
   #next = wordsPerDraw;
 
-  /** Unbiased by rejection sampling: words at or above the largest multiple of `bound` are discarded. */
+  /** Avoids modulo bias by rejection sampling: discards words at or above the largest multiple of `bound`. */
   below(bound: number): number {
     checkBound(bound);
     const fairBelow = wordValues - (wordValues % bound);

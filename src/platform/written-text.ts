@@ -1,11 +1,11 @@
 /**
- * Decodes a text file written by a person, in the encoding that the editor chose.
+ * Decodes a hand-edited text file, which an editor may have saved as UTF-8 or UTF-16.
  *
- * A byte-order mark tells UTF-8 from UTF-16. Without a mark, a zero byte in the first character means UTF-16, since these files
- * all begin with an ASCII character. Any other encoding is refused, because a guess would silently change names.
+ * A byte order mark (BOM) selects the encoding. Without a BOM, a zero byte in the first character means UTF-16, since these files all begin
+ * with an ASCII character. Other encodings are rejected, because a wrong guess would silently corrupt names.
  */
 
-/** Throws an error whose message completes "cannot be read: " and tells the user the remedy. */
+/** Decodes the file's bytes. On failure, throws an error whose message is meant to follow "cannot be read: " and includes the remedy. */
 export function decodeWrittenText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
   try {

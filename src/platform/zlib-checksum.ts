@@ -1,14 +1,14 @@
 /**
- * CRC-32 by zlib: about twenty times as fast as `core/crc32.ts` on large values. For keys and headers `core/crc32.ts` is quicker, since the
- * call into native code costs more than reading the bytes.
+ * CRC-32 using zlib, which is about twenty times as fast as `core/crc32.ts` on large values. For keys and headers, `core/crc32.ts` is
+ * faster, because the overhead of a native call dominates.
  */
 
 import { crc32 as nativeCrc32 } from 'node:zlib';
 import { crc32, type Checksum } from '../core/crc32.ts';
 
 /**
- * Up to this size the TypeScript CRC is used. The two are equally fast at about 300 bytes (measured), not counting the array view
- * that zlib needs.
+ * Inputs up to this size use the TypeScript implementation. The measured break-even point is about 300 bytes, excluding the cost of the
+ * array view that zlib needs.
  */
 const plainBytesMax = 256;
 

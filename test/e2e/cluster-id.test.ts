@@ -88,7 +88,7 @@ test('a restored region is refused by the other one until it is added again', as
   const restoredId = await idOf(eu);
   const isRefused = async (): Promise<boolean> =>
     (await readFile(join(us.dataDirectory('u1'), 'node.log'), 'utf8')).includes(
-      `knows region eu as cluster ${id}, and e1 has ${restoredId}`,
+      `knows region eu as cluster ${id}, but e1 has ${restoredId}`,
     );
   assert.ok(await waitUntil(isRefused, { boundMs }));
 

@@ -97,7 +97,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
   const { child, ended } = await serveNode(cluster, 'n3', '--config', config);
   const log = logPathOf(cluster.dataDirectory('n1'));
   const reason =
-    /SETTINGS_DIFFER: n3 keeps siblings of keys under "cart\/", n1 of keys under "cart\/", "profile\/" \(Redis: newest\)/;
+    /SETTINGS_DIFFER: n3 keeps siblings for keys under "cart\/", but n1 for keys under "cart\/", "profile\/" \(Redis: newest\)/;
   const isTold = await waitUntil(async () => reason.test(await readFile(log, 'utf8')), { boundMs });
   assert.ok(isTold);
 

@@ -18,8 +18,8 @@ import { longValueOf } from './key-value.ts';
 const { clientOutputBytesMax: bytesMax } = clientLimits;
 
 /**
- * The value of a version, encoded in one piece. Throws `VALUE_TOO_LARGE` if it exceeds a client's output limit, and
- * `QUORUM_NOT_MET` if a page cannot be fetched.
+ * Returns the value of a version, serialised as a single buffer. Throws `VALUE_TOO_LARGE` if the value exceeds the client output limit, and
+ * `QUORUM_NOT_MET` if a page of a large collection cannot be fetched.
  */
 async function wholeValueOf(
   { version: { value, contentType } }: { readonly version: Pick<Version, 'value' | 'contentType'> },
@@ -71,7 +71,8 @@ export async function withWholeValue(
 }
 
 /**
- * Builds the JSON a few thousand elements at a time, and yields in between: the whole collection can take seconds.
+ * Builds a large collection's JSON a few thousand elements at a time. Yields to the event loop between batches, because the whole
+ * collection can take seconds.
  */
 async function jsonInParts(pages: TreePages, contentType: string, nowMs: number): Promise<Uint8Array> {
   const texts: string[] = [];
@@ -94,10 +95,10 @@ async function jsonInParts(pages: TreePages, contentType: string, nowMs: number)
   }
 }
 
-/** Even a small page holds this many bytes of elements. */
+/** Lower bound on the bytes of element data in a page, used to estimate a collection's size. */
 const pageBytesMin = 256;
 
-/** The error for a page that cannot be fetched. */
+/** Creates the retryable error for a page that cannot be fetched. */
 export function outOfReach(): StoreError {
   return new StoreError(restIsAway.code, restIsAway.message, { retryable: true });
 }
@@ -105,6 +106,6 @@ export function outOfReach(): StoreError {
 function tooLong(): StoreError {
   return new StoreError(
     'VALUE_TOO_LARGE',
-    `this collection is larger than the ${sizeText(bytesMax)} that one reply may have; read it in parts, such as with HSCAN or LRANGE`,
+    `this collection exceeds the reply size limit of ${sizeText(bytesMax)}; read it in parts, for example with HSCAN or LRANGE`,
   );
 }

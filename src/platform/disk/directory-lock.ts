@@ -1,15 +1,15 @@
 /**
  * The lock on a data directory. At most one process holds it, even if processes are killed at any moment.
  *
- * Each process first creates its own lock file, then looks for the files of other processes. If two race, the last to look sees the
- * other's file, so at most one continues (both may give up, which is safe). The holder is identified in the file name, which appears
- * atomically:
+ * Each process first creates its own lock file, then checks for other lock files. If two processes race, the one that checks last sees the
+ * other's file, so at most one proceeds (both may give up, which is safe). The holder's identity is encoded in the file name, because a
+ * name is created atomically:
  *
  *   lock-<pid>-<start time>-<boot id>-<pid namespace>-<host>
  *
- * If the holder has the same boot id, pid namespace and host, the kernel can tell whether it still runs. For other containers and
- * machines, the holder rewrites its file regularly, and counts as dead after `lockStaleAfterMs` without a change. The file's content
- * is informational.
+ * If the holder has the same boot id, pid namespace and host, the kernel is asked whether it is still running. That is impossible across
+ * containers and machines, so every holder also rewrites its file periodically as a heartbeat. Such a holder is presumed dead after
+ * `lockStaleAfterMs` without a change. The file's content is only informational.
  */
 
 import { readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
@@ -22,13 +22,13 @@ import { diskError, errnoOf } from './disk-error.ts';
 import { isRunning, ownIdentity, type ProcessIdentity } from './process-identity.ts';
 
 export interface DirectoryLockOptions {
-  /** Called if the lock file of this process disappears while it holds the lock. */
+  /** Called if this process's lock file disappears while the lock is held. */
   readonly onLost?: (message: string) => void;
-  /** Time between two rewrites of the file by its holder; `networkLimits.lockTouchMs` by default. */
+  /** Interval at which the holder rewrites its lock file as a heartbeat; `networkLimits.lockTouchMs` by default. */
   readonly touchMs?: number;
   /**
-   * A holder in another container or on another machine counts as dead after this time without a rewrite; `networkLimits.lockStaleAfterMs`
-   * by default.
+   * A holder in another container or on another machine is presumed dead after this long without a heartbeat;
+   * `networkLimits.lockStaleAfterMs` by default.
    */
   readonly staleAfterMs?: number;
 }
@@ -80,14 +80,14 @@ async function createOwnFile(
   } catch (cause) {
     if (errnoOf(cause) === 'EEXIST') throw await lockedError(directory, path, own);
     const error = diskError('write', `create the lock file ${path}`, cause);
-    // On a full disk the file exists without content, but its name is enough.
+    // On a full disk the file may be created empty. That is sufficient, because its name identifies the holder.
     if (error.code === 'DISK_FULL' && (await modifiedMs(path)) !== undefined) return;
     await rm(path, { force: true });
     throw error;
   }
 }
 
-/** Whether the process of another lock file still holds the directory. */
+/** Whether the process that created another lock file still holds the lock. */
 async function holds(holder: ProcessIdentity, own: ProcessIdentity, file: WatchedFile): Promise<boolean> {
   return holder.realm === own.realm ? isRunning(holder) : isBeingTouched(file);
 }
@@ -126,17 +126,17 @@ async function modifiedMs(path: string): Promise<number | undefined> {
   }
 }
 
-/** Rewrites the file regularly, and reports if it is gone. Its timer does not keep the process alive. */
+/** Rewrites the lock file periodically, and calls `onLost` if the file is gone. The timer does not keep the process alive. */
 function keepTouching(path: string, content: string, options: DirectoryLockOptions): () => void {
   let isStopped = false;
   const timer = setInterval(() => {
     touch(path, content).catch((cause: unknown) => {
-      // The storage engine reports a full or failing disk. Only a missing file means a lost lock.
+      // Only a missing file means that the lock is lost. Other errors, such as a full or failing disk, are reported by the storage engine.
       if (isStopped || errnoOf(cause) !== 'ENOENT') return;
       clearInterval(timer);
       options.onLost?.(
-        `the lock file ${path} was removed while this process held it: another process may use the same ` +
-          'data directory now; stop this one, and find the program that removes files there',
+        `the lock file ${path} was removed while this process held it, so another process could now open the same ` +
+          'data directory. Stop this node, and find out what deleted the file',
       );
     });
   }, options.touchMs ?? networkLimits.lockTouchMs);
@@ -174,6 +174,6 @@ async function lockedError(directory: string, path: string, holder: ProcessIdent
   return new StoreError(
     'DIRECTORY_LOCKED',
     `${directory} is held by process ${holder.pid} on host ${host} since ${since} (${path}): ` +
-      'stop that process, or give this node a data directory of its own',
+      'stop that process, or give this node its own data directory',
   );
 }

@@ -1,8 +1,8 @@
 /**
- * Turns file errors of the operating system into a `StoreError` that names the file, the offset and a remedy.
+ * Converts file system errors into a `StoreError` that names the file, the offset and a remedy.
  *
  * A full disk has its own code because it is recoverable: reads continue, and writes resume once there is space. A failed fsync is always
- * `DISK_SYNC_FAILED`, even on a full disk, because any part of the data may be on it.
+ * `DISK_SYNC_FAILED`, even on a full disk, because it is unknown which of the data was persisted.
  */
 
 import { type ErrorCode, errorMessageOf, isError, StoreError } from '../../core/errors.ts';
@@ -21,12 +21,12 @@ const advice: Readonly<Record<string, string>> = {
     'free some space on this file system, or delete keys; writes resume automatically once there is space',
   EDQUOT: 'raise the disk quota of this user, or delete keys; writes then resume automatically',
   EFBIG: 'raise the file size limit of this process (ulimit -f), then restart the node',
-  EROFS: 'the file system is read-only: find the reason in the kernel log, then mount it for writing',
-  EACCES: 'give the user of this process access to the data directory',
-  EPERM: 'give the user of this process access to the data directory',
-  EMFILE: 'raise the limit of open files of this process (ulimit -n)',
-  ENFILE: 'raise the limit of open files of this machine (fs.file-max)',
-  EIO: 'the device reports a failure: check the kernel log and replace the device; the other replicas hold the data',
+  EROFS: 'the file system is read-only: check the kernel log for the cause, then remount it read-write',
+  EACCES: 'give the user that runs this process access to the data directory',
+  EPERM: 'give the user that runs this process access to the data directory',
+  EMFILE: 'raise the open file limit of this process (ulimit -n)',
+  ENFILE: 'raise the system-wide open file limit (fs.file-max)',
+  EIO: 'the device reported an I/O error: check the kernel log and replace the device. The other replicas still have the data',
 };
 
 /** Readable descriptions of system errors that need no further advice. */
@@ -51,13 +51,13 @@ export function diskError(operation: DiskOperation, action: string, cause: unkno
 }
 
 function reasonOf(errno: string | undefined, cause: unknown): string {
-  if (errno === undefined) return `${errorMessageOf(cause)}; find the reason in the kernel log`;
+  if (errno === undefined) return `${errorMessageOf(cause)}; check the kernel log for the cause`;
   const plain = plainReasons[errno];
   if (plain !== undefined) return `${plain} (${errno})`;
-  return `${errno}; ${advice[errno] ?? 'find the reason in the kernel log'}`;
+  return `${errno}; ${advice[errno] ?? 'check the kernel log for the cause'}`;
 }
 
-/** The error of an operation on a closed file. */
+/** Creates the error for an operation on a closed file. */
 export function closedFileError(operation: DiskOperation, path: string): StoreError {
   return new StoreError(codeOfOperation[operation], `cannot ${operation} ${path}: the file is closed`);
 }

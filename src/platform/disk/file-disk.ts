@@ -1,7 +1,7 @@
 /**
- * The real disk: the `Disk` port over one directory of the file system.
+ * The real disk: implements the `Disk` interface on one directory of the file system.
  *
- * All paths stay inside that directory. A lock file keeps a second process out (see `directory-lock.ts`).
+ * All paths are confined to that directory. A lock file prevents a second process from using it (see `directory-lock.ts`).
  */
 
 import { open } from 'node:fs';
@@ -22,8 +22,8 @@ export interface FileDiskOptions {
   /** The data directory; `lock` and `makeDirectory` create it if it is missing. */
   readonly root: string;
   /**
-   * Called when the lock file vanishes while this process holds the lock. Another process may then write to
-   * the same directory, so the caller should stop at once.
+   * Called if the lock file disappears while this process holds the lock. Another process could then write to the same directory, so the
+   * caller should stop immediately.
    */
   readonly onLockLost?: (message: string) => void;
 }
@@ -45,7 +45,7 @@ export class FileDisk implements Disk {
 
   async makeDirectory(path: string): Promise<void> {
     const full = this.#resolve(path);
-    await attempt('write', `make the folder ${full}`, () => mkdir(full, { recursive: true }));
+    await attempt('write', `create the folder ${full}`, () => mkdir(full, { recursive: true }));
   }
 
   async list(path: string): Promise<readonly DiskEntry[]> {
@@ -93,15 +93,15 @@ export class FileDisk implements Disk {
     await attempt('sync', `sync the folder ${full}`, () => syncFolder(full));
   }
 
-  /** Size of the file system; undefined if that is unknown. */
+  /** The total size of the file system; undefined if it cannot be determined. */
   async sizeBytes(): Promise<number | undefined> {
     const { bsize, blocks } = await statfs(this.#root).catch(() => ({ bsize: 0, blocks: 0 }));
     return blocks * bsize || undefined;
   }
 
-  /** Creates the data directory and makes its name durable, with the names of its new parents. */
+  /** Creates the data directory and any missing parents, and fsyncs the new directory entries. */
   async #makeRoot(): Promise<void> {
-    const action = `make the data directory ${this.#root}`;
+    const action = `create the data directory ${this.#root}`;
     const firstMade = await attempt('write', action, () => mkdir(this.#root, { recursive: true }));
     if (firstMade === undefined) return;
     let folder = this.#root;

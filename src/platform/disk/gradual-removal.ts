@@ -1,8 +1,8 @@
 /**
  * Removes a large file without delaying fsyncs of other files on the same file system.
  *
- * A file system frees all blocks of a removed file at once, and every fsync waits meanwhile: on ext4, 9 ms for 16 MiB, but only 1 ms
- * for 1 MiB. So the file is unlinked while it is open, and then truncated piece by piece.
+ * A file system frees all blocks of a deleted file in one operation, which blocks every fsync. On ext4 this takes 9 ms for 16 MiB, but only
+ * 1 ms for 1 MiB. So the file is unlinked while still open, and then truncated in small steps.
  */
 
 import { open, rm, type FileHandle } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import { syncFolder } from './sync-folder.ts';
 
 /** Removes a file; a missing file is not an error. `isInUse` reports whether this process has an inode open. */
 export async function removeGradually(fullPath: string, isInUse: (inode: number) => boolean): Promise<void> {
-  // Linux only: the benefit was measured there, and Windows keeps the name of an open file.
+  // Linux only: the benefit was measured on Linux, and Windows does not remove an open file's name.
   const isGradual = process.platform === 'linux';
   const file = isGradual ? await open(fullPath, 'r+').catch(() => undefined) : undefined;
   try {
@@ -32,10 +32,10 @@ async function cutAway(
   options: { readonly folder: string; readonly isInUse: (inode: number) => boolean },
 ): Promise<void> {
   const { nlink, ino, size } = await file.stat();
-  // A backup may still have the content under another name.
+  // Do not truncate a file that has another hard link, such as from a backup.
   if (nlink > 0) return;
   if (size <= networkLimits.removalPieceBytes) return;
-  // Until the folder is fsynced, a power loss may restore the name, which must then have its whole content.
+  // Fsync the unlink before truncating. Otherwise a power loss could bring the file back with truncated content.
   await syncFolder(options.folder);
   if (options.isInUse(ino)) return;
   for (let end = size - networkLimits.removalPieceBytes; end > 0; end -= networkLimits.removalPieceBytes) {

@@ -1,9 +1,9 @@
 /**
- * One open file of the real disk.
+ * An open file on the real disk.
  *
- * The descriptor is closed only after all pending operations finish. Otherwise the next opened file could reuse its number and
- * receive a late write. After a failed fsync, all later fsyncs are rejected too, because the kernel reports the loss only once, and
- * then treats the lost pages as clean.
+ * The descriptor is closed only after all pending operations finish. Otherwise a newly opened file could reuse the descriptor number and
+ * receive a late write. After a failed fsync, all later fsyncs are rejected too, because the kernel reports the error only once and then
+ * treats the unwritten pages as clean.
  */
 
 import {
@@ -29,7 +29,7 @@ const done = Promise.resolve();
 
 export class OpenFile implements DiskFile {
   readonly path: string;
-  /** Identifies the content; two names of one file share it. */
+  /** The inode number, which all hard links to the file share. */
   readonly inode: number;
   readonly #fullPath: string;
   readonly #descriptor: number;
@@ -40,7 +40,7 @@ export class OpenFile implements DiskFile {
   #onIdle: (() => void) | undefined;
   #syncFailure: StoreError | undefined;
 
-  /** Takes over `descriptor`; `onClose` is called after its last operation. */
+  /** Takes ownership of `descriptor`. `onClose` is called when the file is being closed, after its last operation has finished. */
   constructor(options: {
     readonly path: string;
     readonly fullPath: string;
@@ -158,7 +158,7 @@ export class OpenFile implements DiskFile {
     return this.#use('read', body, () => `stat ${this.#fullPath}`);
   }
 
-  /** Runs one operation and keeps the descriptor open meanwhile. */
+  /** Runs an operation, and keeps the descriptor open until it finishes. */
   async #use<Result>(
     operation: DiskOperation,
     body: () => Promise<Result>,
@@ -185,12 +185,12 @@ export class OpenFile implements DiskFile {
   }
 }
 
-/** One write call at a position; resolves to the number of written bytes, which may be fewer than offered. */
+/** A single positional write call. Resolves to the number of bytes written, which may be fewer than requested. */
 export type WriteSome = (chunks: readonly Uint8Array[], position: number) => Promise<number>;
 
 /**
- * Writes every byte of `chunks`, in several calls if necessary. The system may write only a part, just before a disk is full or a
- * file reaches its size limit; the next call reports the reason. A call that writes nothing without a reason is an error.
+ * Writes all of `chunks`, retrying after short writes. A short write can occur just before the disk fills up or the file reaches its size
+ * limit; the next call then fails with the cause. Throws if a call writes zero bytes without reporting an error.
  */
 export async function writeFully(
   writeSome: WriteSome,

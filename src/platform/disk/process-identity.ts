@@ -1,9 +1,9 @@
 /**
- * Identifies the process that owns a lock file, and checks whether it still runs.
+ * Identifies the process that owns a lock file, and checks whether it is still running.
  *
- * A pid alone is not enough, since systems reuse pids, and each container has its own. So a process is identified by its pid, the kernel's
- * clock tick at its start (field 22 of `/proc/<pid>/stat`), and its realm: boot id, pid namespace and host name. The kernel knows only
- * processes of its own realm. Systems without `/proc` use the pid alone.
+ * A pid alone is not enough, since pids are reused and each container has its own pid namespace. So a process is identified by its pid, its
+ * start time in clock ticks (field 22 of `/proc/<pid>/stat`), and its "realm": the boot id, pid namespace and host name. The kernel can
+ * only be queried about processes in the caller's realm. Systems without `/proc` use the pid alone.
  */
 
 import { readFileSync, readlinkSync } from 'node:fs';
@@ -12,9 +12,9 @@ import { errnoOf } from './disk-error.ts';
 
 export interface ProcessIdentity {
   readonly pid: number;
-  /** Decimal digits; tells apart two processes that had the same pid. */
+  /** The start time as a decimal string. It distinguishes processes that had the same pid. */
   readonly startTime: string;
-  /** The system in which the pid is unique. Safe in a file name. */
+  /** The boot id, pid namespace and host name within which the pid is unique. Safe to use in a file name. */
   readonly realm: string;
 }
 
@@ -28,8 +28,8 @@ export function ownIdentity(): ProcessIdentity {
 }
 
 /**
- * Whether a process of this realm is still running. A zombie has closed its files, so it counts as running only while one of its
- * threads is left: a process that was killed during an fsync keeps its files and ports until the disk responds.
+ * Whether a process in this process's realm is still running. A zombie normally counts as exited, since its files are closed. The exception
+ * is a zombie with a remaining thread: a process killed during an fsync holds its files and ports until the disk responds.
  */
 export function isRunning(identity: ProcessIdentity): boolean {
   const stat = processStat(identity.pid);
@@ -39,14 +39,14 @@ export function isRunning(identity: ProcessIdentity): boolean {
     process.kill(identity.pid, 0);
     return true;
   } catch (error) {
-    // A signal to a running process of another user is refused.
+    // `EPERM` means that the process exists but belongs to another user.
     return errnoOf(error) === 'EPERM';
   }
 }
 
 /**
- * Whether two realms have the same boot id and pid namespace, whatever their host names. Always true without `/proc`; the caller must
- * then distinguish processes with the same pid by other means.
+ * Whether two realms have the same boot id and pid namespace, ignoring host names. Always true on systems without `/proc`, where the caller
+ * must distinguish processes with the same pid by other means.
  */
 export function sharesPids(realm: string, other: string): boolean {
   const [boot, namespace] = realm.split('-');
@@ -70,9 +70,9 @@ export interface ProcessStat {
   readonly hasExited: boolean;
 }
 
-/** Parses the content of `/proc/<pid>/stat`, see proc(5); undefined for any other text. */
+/** Parses the content of `/proc/<pid>/stat` (see proc(5)). Returns undefined if the text is malformed. */
 export function parseProcessStat(text: string): ProcessStat | undefined {
-  // The command name in the second field may hold spaces and brackets, so count from its last bracket.
+  // The command name in the second field may contain spaces and parentheses, so count fields from the last closing parenthesis.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const [state] = fields;
   const threads = Number(fields[17]);

@@ -2,7 +2,7 @@
  * Promise wrappers for the callback API of `node:fs`, which uses up to 40% less CPU than `FileHandle` when reads overlap.
  */
 
-/** Calls a function that reports a result. */
+/** Promisifies a call whose callback receives a result. */
 export function promised<Result>(
   call: (done: (error: Error | null, result: Result) => void) => void,
 ): Promise<Result> {
@@ -14,7 +14,7 @@ export function promised<Result>(
   });
 }
 
-/** Calls a function without a result. */
+/** Promisifies a call whose callback receives no result. */
 export function completed(call: (done: (error: Error | null) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     call((error) => {

@@ -1,11 +1,11 @@
 /**
- * Copies of a node's store for backups. They are in its data directory, because hard links work only there. The client that asked
- * for a copy links or reads its files.
+ * Point-in-time copies of a node's store, for backups. They are created inside the data directory, because they use hard links, which
+ * cannot cross file systems. The backup client then hard-links or downloads the copy's files.
  *
  *   <data directory>/copies-for-backup/<random name>/…
- *   <data directory>/last-backup      when the last backup of the whole cluster was finished, ISO 8601
+ *   <data directory>/last-backup      completion time of the last cluster-wide backup, ISO 8601
  *
- * A copy keeps old segments on the disk, so it is removed after some time without a reader.
+ * A copy pins old log segments on disk, so it is deleted if it is not read for `networkLimits.copyIdleMs`.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -21,9 +21,9 @@ const lastBackupName = 'last-backup';
 
 export interface StoreCopy {
   readonly name: string;
-  /** Absolute path on the machine of the node. */
+  /** The copy's absolute path on the node's machine. */
   readonly folder: string;
-  /** Paths are relative to the folder, with `/`. */
+  /** The copy's files. Paths are relative to `folder`, with `/` as the separator. */
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
@@ -39,12 +39,12 @@ export class StoreCopies {
     this.#dataDirectory = resolve(dataDirectory);
   }
 
-  /** Removes copies that an earlier process left behind. The caller holds the lock on the directory. */
+  /** Removes copies left behind by an earlier process. The caller must hold the data directory lock. */
   async removeAll(): Promise<void> {
     await rm(join(this.#dataDirectory, copiesFolder), { recursive: true, force: true });
   }
 
-  /** Records the time of a finished backup. The file is not fsynced: losing it in a power loss can only cause an alert. */
+  /** Records the completion time of a backup. The file is not fsynced, since losing it can at worst cause a false alert. */
   async noteBackup(wallMs: number): Promise<void> {
     const path = join(this.#dataDirectory, lastBackupName);
     try {
@@ -55,14 +55,14 @@ export class StoreCopies {
     }
   }
 
-  /** The time last passed to `noteBackup`, even before a restart; undefined if the file is missing or unreadable. */
+  /** The time last passed to `noteBackup`, which persists across restarts; undefined if the file is missing or unreadable. */
   async lastBackupWallMs(): Promise<number | undefined> {
     const text = await readFile(join(this.#dataDirectory, lastBackupName), 'utf8').catch(() => '');
     const wallMs = Date.parse(text.trim());
     return Number.isNaN(wallMs) ? undefined : wallMs;
   }
 
-  /** `copyTo` copies the store to a new folder of the data directory. */
+  /** Creates a copy. `copyTo` must copy the store to the given path, which is relative to the data directory. */
   async make(copyTo: (path: string) => Promise<void>): Promise<StoreCopy> {
     const name = randomBytes(8).toString('hex');
     const folder = join(this.#dataDirectory, copiesFolder, name);
@@ -81,13 +81,16 @@ export class StoreCopies {
     }
   }
 
-  /** A piece of a file; empty at its end. Throws `NOT_FOUND` for a file outside the copies. */
+  /**
+   * Reads one chunk of a copy's file, starting at offset `from`. Returns an empty chunk at end of file. Throws `NOT_FOUND` if the copy or
+   * the file is unknown.
+   */
   async read(name: string, path: string, from: number): Promise<Uint8Array> {
     const copy = this.#kept.get(name);
     if (copy?.files.some((file) => file.path === path) !== true) {
       throw new StoreError(
         'NOT_FOUND',
-        'there is no such file, or the copy was removed because nobody read it',
+        'no such file in the backup copy, or the copy expired because it was not being read',
       );
     }
     copy.expiry.refresh();
@@ -111,7 +114,7 @@ export class StoreCopies {
   }
 }
 
-/** All files below a folder with their lengths, by path. */
+/** Lists all files under a folder recursively, with their sizes, sorted by path. */
 export async function filesIn(folder: string): Promise<StoreCopy['files']> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
   const files = entries.filter((entry) => entry.isFile());

@@ -1,9 +1,9 @@
 /**
- * While this node has no cluster id, records what it found when it dialled the configured address of each member.
+ * While this node has no cluster id, records the result of dialling each member's configured address.
  *
- * Two nodes without a cluster id may normally connect. But a node with an empty disk may be about to adopt its cluster's id. If it
- * first admitted a node of another cluster, it would bring that node's data into its own cluster. So it trusts outbound connections,
- * which go to configured addresses, more than inbound connections.
+ * Two nodes without a cluster id may normally connect. But a node with an empty disk may belong to an existing cluster whose id it has not
+ * adopted yet. If it admitted a node of another cluster in the meantime, it would bring foreign data into its own cluster. So it checks
+ * inbound connections against the results of its outbound connections, which go to configured addresses.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -12,19 +12,19 @@ import type { HandshakeEnd } from './socket-handshake.ts';
 export class AddressAnswers {
   readonly #answers = new Map<NodeId, 'awaited' | 'silent' | 'with-id' | 'without-id'>();
 
-  /** The first handshake with a member has begun. */
+  /** Records that the first outbound handshake with a member has started. */
   expect(member: NodeId): void {
     this.#answers.set(member, 'awaited');
   }
 
-  /** A handshake that this node dialled has finished. */
+  /** Records the result of an outbound handshake. */
   note(member: NodeId, end: HandshakeEnd): void {
     const hasId = end.kind === 'refused-by-peer' && end.refusal.offer !== undefined;
     this.#answers.set(member, end.kind === 'broken' ? 'silent' : hasId ? 'with-id' : 'without-id');
   }
 
   /**
-   * Whether to distrust an inbound connection that claims to be this member and has no cluster id, since it may come from another
+   * Whether to distrust an inbound connection that claims to be `member` and has no cluster id. Such a connection may come from another
    * cluster.
    */
   doubts(member: NodeId): boolean {

@@ -1,13 +1,13 @@
 /**
  * Finds the source address that a container sees for clients on its host machine.
  *
- * These clients connect to a published port, such as `localhost:9001`, and don't know the names of containers. Docker forwards such
- * connections from the gateway of the container's network.
+ * These clients connect to a published port, such as `localhost:9001`, and cannot resolve container names. Docker forwards such connections
+ * from the gateway of the container's network.
  */
 
 import { existsSync, readFileSync } from 'node:fs';
 
-/** The address of the machine that runs this container; undefined outside a container. */
+/** The address of the host machine as seen from this container; undefined outside a container. */
 export function containerGateway(): string | undefined {
   const isContainer = ['/.dockerenv', '/run/.containerenv'].some((path) => existsSync(path));
   const routes = '/proc/net/route';

@@ -1,8 +1,9 @@
 /**
- * Frames on a peer connection: `u32 length, bytes`.
+ * The frame format on a peer connection: `u32 length, bytes`.
  *
- * Large frames travel in a second, multiplexed stream, so that they don't delay small frames. That stream is cut into pieces, each
- * preceded by its length with `pieceFlag` set. Concatenated, the pieces again contain frames in the format above.
+ * Large frames are sent in a second stream, multiplexed on the same connection, so that they don't delay small frames. The second stream is
+ * split into fragments ("pieces"), each prefixed by its length with `pieceFlag` set. Concatenating the pieces yields frames in the format
+ * above.
  */
 
 export const lengthBytes = 4;

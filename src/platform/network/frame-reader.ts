@@ -1,12 +1,13 @@
 /**
- * Cuts the byte stream of a peer into frames (`frame-format.ts`), however the bytes arrive.
+ * Splits the byte stream from a peer into frames (`frame-format.ts`), regardless of how it is chunked. Large frames arrive in fragments
+ * ("pieces"), which form a second stream multiplexed into the main stream.
  *
- * A frame that arrives whole is delivered as a view into the received chunk. That chunk never changes again, since the runtime allocates a
- * new one for each read. A kept frame keeps its chunk (at most 64 KiB) in memory, so long-lived bytes are copied, for example into the
- * log's batch buffer.
+ * A frame that arrives within one chunk is delivered as a view into that chunk. This is safe because the runtime allocates a new chunk for
+ * each read. Retaining such a frame pins its whole chunk (at most 64 KiB) in memory, so consumers copy long-lived bytes, for example into
+ * the log's batch buffer.
  *
- * Each length is checked before memory is allocated, and the buffer of a large frame grows as its bytes arrive. So a peer that announces 60
- * MiB without sending them takes no memory.
+ * Each length is validated before memory is allocated, and a large frame's buffer grows only as its bytes arrive. So a peer cannot consume
+ * memory by announcing a 60 MiB frame that it never sends.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
@@ -14,11 +15,11 @@ import { readUint32 } from '../../core/bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { lengthBytes, pieceFlag } from './frame-format.ts';
 
-/** First buffer of a frame that arrives in several chunks. */
+/** Initial buffer size for a frame that spans several chunks. */
 const firstBufferBytes = 64 * 1024;
 /**
- * The buffer of a large frame grows to this many times the bytes that have arrived. A factor of 2 would copy and allocate much more:
- * with it, a value of 4 MiB delays all other frames for about 12 ms.
+ * A large frame's buffer grows to this multiple of the bytes received so far. A factor of 2 would copy and allocate much more, enough for a
+ * 4 MiB value to delay all other frames by about 12 ms.
  */
 const growthFactor = 8;
 /** Maximum length of a piece. The first piece of a frame also holds the frame's length. */
@@ -28,16 +29,16 @@ const noBytes = new Uint8Array(0);
 export interface FrameReaderOptions {
   /** Maximum length of a frame, without its length prefix. */
   readonly frameBytesMax: number;
-  /** Receives each frame, and may keep it. May call `stop`. */
+  /** Called with each frame. It may retain the frame, and may call `stop`. */
   readonly onFrame: (frame: Uint8Array) => void;
 }
 
-/** Cuts a stream into frames: either the main stream, or the second stream, which carries large frames in pieces. */
+/** Splits one stream into frames: either the main stream, or the second stream, which carries large frames in pieces. */
 class FrameCutter {
   readonly #options: FrameReaderOptions;
-  /** Reads the second stream from the pieces in this one; undefined in the second stream itself. */
+  /** The parser for the second stream; undefined if this object is that parser. */
   readonly #pieces: FrameCutter | undefined;
-  /** Bytes of the current piece that are still to come. */
+  /** Bytes of the current piece that have not been read yet. */
   #pieceLeft = 0;
   /** The first bytes of a length prefix, if a chunk ended within it. */
   readonly #prefix = new Uint8Array(lengthBytes);
@@ -103,8 +104,8 @@ class FrameCutter {
   }
 
   /**
-   * Interprets a prefix that is not a valid frame length as the length of a piece. Returns an error text if it is not valid as that
-   * either.
+   * Handles a prefix that is not a valid frame length, by interpreting it as a piece length. Returns an error message if it is not a valid
+   * piece length either.
    */
   #beginPiece(prefix: number): string | undefined {
     const length = prefix - pieceFlag;
@@ -116,7 +117,7 @@ class FrameCutter {
     return undefined;
   }
 
-  /** Copies the chunk's share of the current frame; returns the offset after it. */
+  /** Copies the current frame's bytes from the chunk into the buffer. Returns the offset past the copied bytes. */
   #fillBuffer(chunk: Uint8Array, offset: number, chunkEnd: number): number {
     const end = Math.min(chunkEnd, offset + this.#frameLength - this.#buffered);
     const wanted = this.#buffered + end - offset;
@@ -128,7 +129,7 @@ class FrameCutter {
       this.#buffer = noBytes;
       this.#buffered = 0;
       this.#frameLength = 0;
-      // Growth ends at the length of the frame, so a full buffer is the frame.
+      // The buffer never grows beyond the frame length, so it now holds exactly the frame.
       this.#options.onFrame(frame);
     }
     return end;
@@ -148,8 +149,8 @@ class FrameCutter {
 
   #refusal(length: number): string {
     return length === 0
-      ? 'it sent a frame of length 0'
-      : `it announced a frame of ${length} bytes; at most ${this.#options.frameBytesMax} are allowed`;
+      ? 'the peer sent a frame of length 0'
+      : `the peer announced a frame of ${length} bytes; at most ${this.#options.frameBytesMax} are allowed`;
   }
 }
 
@@ -170,7 +171,7 @@ export class FrameReader {
     this.#cutter = new FrameCutter(options, new FrameCutter(options));
   }
 
-  /** Bytes held for incomplete frames. */
+  /** Bytes allocated to buffer incomplete frames. */
   get bufferBytes(): number {
     return this.#cutter.bufferBytes;
   }
@@ -181,15 +182,15 @@ export class FrameReader {
   }
 
   /**
-   * Reads a chunk and takes ownership of it: the caller must not change it, and its memory may be freed. Returns a reason if the
-   * stream is invalid, and otherwise undefined. After a reason, the caller must not push more.
+   * Reads a chunk and takes ownership of it: the caller must not modify it, and its memory may be freed. Returns an error message if the
+   * stream is invalid, and otherwise undefined. After an error, the caller must not push more chunks.
    */
   push(chunk: Uint8Array): string | undefined {
     this.#chunk = chunk;
     this.#isKept = false;
     const refusal = this.#cutter.take(chunk, 0, chunk.length);
     this.#chunk = noBytes;
-    // Every frame in the chunk was copied, and no other object refers to the chunk.
+    // If no delivered frame is a view into the chunk, nothing refers to it any more and it can be freed.
     if (!this.#isKept) giveBack(chunk);
     return refusal;
   }

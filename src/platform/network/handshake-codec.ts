@@ -1,42 +1,43 @@
 /**
- * The messages that two nodes exchange before the first frame, as bytes. Integers are big-endian.
+ * The wire format of the handshake that two nodes run before they exchange frames. Integers are big-endian.
  *
- *   preface  0  u32  00 'M' 'D' 'N': no HTTP request and no Redis command starts with a zero byte
- *            4  u8   the latest protocol version that this end speaks
+ * An incarnation is one run of a node's process, identified by a counter and a random nonce (`life` in the code). A disk generation
+ * identifies a node's disk, and changes if the disk is lost or rolled back. The cluster record is the cluster's configuration (members,
+ * partition owners and settings), agreed by consensus.
+ *
+ *   preface  0  u32  00 'M' 'D' 'N' (no HTTP request or Redis command starts with a zero byte)
+ *            4  u8   the highest protocol version that the sender supports
  *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known life, 5 record version, 6 cluster offer
  *            1  u16  length of the body, at most 600
  *            3       body
- *   hello    0  u32  incarnation
- *            4  u32  life, see `core/node-life.ts`
+ *   hello    0  u32  incarnation counter
+ *            4  u32  incarnation nonce, see `core/node-life.ts`
  *            8  u32  placement epoch
  *           12  u32  placement fingerprint
- *           16  u48  entries in the node's log when it started, see `core/node-life.ts`
- *           22  u32  incarnation from which its disk counts those entries
+ *           16  u48  number of entries in the node's log at startup, see `core/node-life.ts`
+ *           22  u32  incarnation counter at which the current disk generation began
  *           26  u8   length of the node id, then the id
  *               u8   length of the cluster name, then the name in UTF-8. A node with a cluster id appends "/" and the id, so
- *                    that releases without ids refuse it before they remember its life
- *               u8   length of the generation of its disk, then the generation
- *               u8   length of the text on keys that keep siblings, then the text; both are absent if none do
+ *                    that releases without cluster ids refuse the node before they persist its incarnation
+ *               u8   length of the disk generation, then the generation
+ *               u8   length of the siblings setting (`siblings-setting.ts`), then the setting; both are omitted if it is empty
  *   welcome          empty
  *   refusal  0  u8   reason, see `refusalCodes`
- *            1       a sentence for the operator, printable ASCII, at most 500
- *   known life       precedes a refusal that another life of the same node caused
- *            0  u32  incarnation
- *            4  u32  life
- *   record version   precedes the refusal of a node that is no member, from protocol version 8 on
- *            0  u32  version of the cluster record that the refusing node serves
- *   cluster offer    precedes the refusals of a node with a cluster id, from protocol version 12 on
- *            0  u8   1 if the refusing node remembers the disk of the other end, else 0
- *            1       its cluster id, 32 hexadecimal digits
- *           33       the generation of its disk
+ *            1       message for the operator: printable ASCII, at most 500 bytes
+ *   known life       precedes a refusal that is caused by another incarnation of the refused node, and identifies that incarnation
+ *            0  u32  incarnation counter
+ *            4  u32  incarnation nonce
+ *   record version   precedes a refusal sent to a non-member; since protocol version 8
+ *            0  u32  version of the sender's cluster record
+ *   cluster offer    precedes every refusal sent by a node that has a cluster id; since protocol version 12
+ *            0  u8   1 if the sender has seen the receiver before with the same disk generation, else 0
+ *            1       the sender's cluster id, 32 hexadecimal digits
+ *           33       the sender's disk generation
  *
- * Each side sends its preface once, before its first message. Both then use the lower of the two versions, if both support it, which
- * allows rolling upgrades. Once a cluster's compatibility level has risen, its nodes refuse nodes that don't support that level. A
- * later version may append fields to a hello, and earlier versions ignore them. The preface and the refusal have the same format in
- * all versions, so that incompatible nodes can at least tell their operators the reason.
- *
- * A life is one run of a node's process, identified by an incarnation number and a random nonce. The field `life` is that nonce. The
- * cluster record is the cluster's configuration (members, partition owners and settings), chosen by consensus.
+ * Each side sends its preface once, before its first message. The connection uses the lower of the two versions, provided that both sides
+ * support it. This allows rolling upgrades. Once a cluster's compatibility level has been raised, its nodes refuse nodes that don't support
+ * that level. A later version may append fields to a hello, and earlier versions ignore them. The preface and the refusal have the same
+ * format in all versions, so that incompatible nodes can still log why they cannot connect.
  */
 
 import { readUint16, readUint32, writeUint32 } from '../../core/bytes.ts';
@@ -53,10 +54,13 @@ export interface SpokenVersions {
   readonly latest: number;
 }
 
-/** The protocol version of the first compatibility level. Each later level (`core/ring/cluster-level.ts`) has the next version. */
+/**
+ * The protocol version that corresponds to the first cluster compatibility level. Each later level (`core/ring/cluster-level.ts`) adds one
+ * to the version.
+ */
 const versionOfFirstLevel = 8;
 
-/** The versions of the protocol that this release speaks in a cluster at this compatibility level. */
+/** The range of protocol versions that this release supports in a cluster at this compatibility level. */
 export function spokenAt(level: number): SpokenVersions {
   const versionOf = (each: number): number => versionOfFirstLevel + each - firstLevel;
   return { oldest: level === firstLevel ? 7 : versionOf(level), latest: versionOf(latestLevel) };
@@ -77,7 +81,7 @@ const messageHeaderBytes = 3;
 const helloFixedBytes = 26;
 const knownLifeBytes = 8;
 const recordVersionBytes = 4;
-/** compat(protocol 7): earlier versions mistake a record version for corrupt data. */
+/** compat(protocol 7): protocol versions before this one reject a "record version" message as corrupt. */
 const recordVersionSince = 8;
 const clusterIdLength = 32;
 const bodyBytesMax = 600;
@@ -91,7 +95,7 @@ const kindKnownLife = 4;
 const kindRecordVersion = 5;
 const kindClusterOffer = 6;
 
-/** Reasons for refusing a connection. The position is the number on the wire, so new ones go to the end. */
+/** Reasons for refusing a connection. The array index is the code on the wire, so new reasons must be appended. */
 const refusalCodes = [
   'PROTOCOL_INVALID',
   'VERSION_UNSUPPORTED',
@@ -112,24 +116,24 @@ export type RefusalCode = (typeof refusalCodes)[number];
 
 export interface HandshakeRefusal {
   readonly code: RefusalCode;
-  /** A sentence that names the mismatch and the remedy. */
+  /** An operator-facing message that describes the mismatch and the remedy. */
   readonly message: string;
-  /** The other incarnation of the same node that caused the refusal; set with `ROLLED_BACK` and `ID_IN_USE`. */
+  /** The conflicting incarnation of the refused node, as known to the refusing node. Set with `ROLLED_BACK` and `ID_IN_USE`. */
   readonly known?: NodeLife;
-  /** With `UNKNOWN_NODE`, if both belong to one cluster: the version of the record that the refusing node serves. */
+  /** The version of the refusing node's cluster record. Set with `UNKNOWN_NODE` if both nodes belong to the same cluster. */
   readonly recordVersion?: number;
-  /** The cluster of the refusing node, if it has an id. */
+  /** The refusing node's cluster id, if it has one. A node without a cluster id may adopt it. */
   readonly offer?: ClusterOffer;
 }
 
-/** A node's introduction of itself. */
+/** The message in which a node identifies itself. */
 export interface Hello extends LoggedLife {
   readonly id: NodeId;
   readonly clusterName: string;
   readonly clusterId?: string;
   readonly epoch: number;
   readonly fingerprint: number;
-  /** The keys that keep siblings, see `siblings-setting.ts`; empty without any. */
+  /** The key prefixes that keep concurrent versions as siblings (see `siblings-setting.ts`); empty if there are none. */
   readonly siblings: string;
 }
 
@@ -146,7 +150,7 @@ export function encodePreface(version = spokenVersions.latest): Uint8Array {
   return bytes;
 }
 
-/** Throws `CONFIG_INVALID` if the node's own cluster name is too long. */
+/** Encodes a hello message. Throws `CONFIG_INVALID` if the cluster name is too long. */
 export function encodeHello(hello: Hello): Uint8Array {
   const id = new TextEncoder().encode(hello.id);
   const suffix = hello.clusterId === undefined ? '' : `/${hello.clusterId}`;
@@ -154,7 +158,7 @@ export function encodeHello(hello: Hello): Uint8Array {
   if (clusterName.length > clusterNameBytesMax) {
     throw new StoreError(
       'CONFIG_INVALID',
-      `the cluster name has ${clusterName.length} bytes; at most ${clusterNameBytesMax} are allowed`,
+      `the cluster name is ${clusterName.length} bytes long; at most ${clusterNameBytesMax} are allowed`,
     );
   }
   const generation = new TextEncoder().encode(hello.log.generation);
@@ -172,7 +176,7 @@ export function encodeWelcome(): Uint8Array {
   return encodeMessage(kindWelcome, new Uint8Array(0));
 }
 
-/** `version` is the version of the protocol that both ends speak. */
+/** Encodes a refusal, preceded by any messages that carry its details. `version` is the negotiated protocol version. */
 export function encodeRefusal(refusal: HandshakeRefusal, version = spokenVersions.oldest): Uint8Array {
   const sentence = new TextEncoder().encode(printable(refusal.message));
   const body = new Uint8Array(1 + sentence.length);
@@ -204,7 +208,7 @@ function encodeMessage(kind: number, body: Uint8Array): Uint8Array {
   return writer.uint8(kind).uint16(body.length).bytes(body).frame;
 }
 
-/** Reads handshake messages from a stream that arrives in pieces of any size. */
+/** Reads handshake messages from a stream that arrives in chunks of any size. */
 export class HandshakeReader {
   #pending: Uint8Array = new Uint8Array(0);
   #hasPreface = false;
@@ -221,7 +225,7 @@ export class HandshakeReader {
     return this.#hasPreface ? this.#nextMessage() : this.#preface();
   }
 
-  /** The bytes after the last message: the start of the first frame. */
+  /** The bytes received after the last handshake message. They belong to the first frames. */
   rest(): Uint8Array {
     return this.#pending;
   }
@@ -231,7 +235,7 @@ export class HandshakeReader {
     for (let index = 0; index < Math.min(bytes.length, 4); index++) {
       if (bytes[index] !== ((magic >>> (24 - 8 * index)) & 0xff)) {
         throw invalid(
-          'the other end does not speak the protocol of this store; check whether another program uses that address',
+          'the other end does not speak the mini-dynamo peer protocol; check whether another program is using that address',
         );
       }
     }
@@ -245,7 +249,8 @@ export class HandshakeReader {
     const bytes = this.#pending;
     if (bytes.length < messageHeaderBytes) return undefined;
     const bodyLength = readUint16(bytes, 1);
-    if (bodyLength > bodyBytesMax) throw invalid(`a handshake message claims ${bodyLength} bytes`);
+    if (bodyLength > bodyBytesMax)
+      throw invalid(`handshake message too large: its header claims ${bodyLength} bytes`);
     const end = messageHeaderBytes + bodyLength;
     if (bytes.length < end) return undefined;
     const body = bytes.subarray(messageHeaderBytes, end);
@@ -258,25 +263,28 @@ export class HandshakeReader {
       case kindRefusal:
         return { kind: 'refusal', refusal: { ...decodeRefusal(body), ...this.#reason } };
       case kindKnownLife:
-        if (body.length !== knownLifeBytes) throw invalid('a known-life message has the wrong length');
+        if (body.length !== knownLifeBytes)
+          throw invalid('invalid handshake: the known-incarnation message has the wrong length');
         this.#reason = { known: { incarnation: readUint32(body, 0), life: readUint32(body, 4) } };
         return this.#nextMessage();
       case kindRecordVersion:
         if (body.length !== recordVersionBytes)
-          throw invalid('a record-version message has the wrong length');
+          throw invalid('invalid handshake: the record-version message has the wrong length');
         this.#reason = { recordVersion: readUint32(body, 0) };
         return this.#nextMessage();
       case kindClusterOffer:
         this.#reason = { ...this.#reason, offer: decodeOffer(body) };
         return this.#nextMessage();
       default:
-        throw invalid(`handshake message of unknown kind ${bytes[0]}`);
+        throw invalid(`received a handshake message of unknown kind ${bytes[0]}`);
     }
   }
 }
 
 function decodeHello(body: Uint8Array): Hello {
-  const reader = new FieldReader(body, 0, () => invalid('the lengths in a hello do not add up'));
+  const reader = new FieldReader(body, 0, () =>
+    invalid('invalid handshake: the field lengths in the hello message do not add up'),
+  );
   const nextText = (): string => new TextDecoder().decode(reader.bytes(reader.uint8()));
   const [incarnation, life, epoch, fingerprint] = [
     reader.uint32(),
@@ -287,8 +295,8 @@ function decodeHello(body: Uint8Array): Hello {
   const [entries, since] = [reader.uint48(), reader.uint32()];
   const [id, cluster, generation] = [nextText(), nextText(), nextText()];
   const siblings = reader.restBytes > 0 ? nextText() : '';
-  if (!isNodeId(id)) throw invalid('the node id in a hello is invalid');
-  if (!isGeneration(generation)) throw invalid('the disk generation in a hello is invalid');
+  if (!isNodeId(id)) throw invalid('the node id in the handshake is invalid');
+  if (!isGeneration(generation)) throw invalid('the disk generation in the handshake is invalid');
   const log = { generation, since, entries };
   return { id, ...decodeCluster(cluster), siblings, incarnation, life, epoch, fingerprint, log };
 }
@@ -305,12 +313,12 @@ function decodeOffer(body: Uint8Array): ClusterOffer {
   const text = new TextDecoder().decode(body.subarray(1));
   const [clusterId, disk] = [text.slice(0, clusterIdLength), text.slice(clusterIdLength)];
   if (!isClusterId(clusterId) || !isGeneration(disk))
-    throw invalid('a cluster offer has no valid cluster id or disk generation');
+    throw invalid('the cluster id or disk generation in a handshake refusal is invalid');
   return { clusterId, disk, hasMet: body[0] === 1 };
 }
 
 function decodeRefusal(body: Uint8Array): HandshakeRefusal {
-  // A later version may send an unknown code, but its sentence can still be shown.
+  // A later version may send an unknown code, but its message can still be shown.
   const code = refusalCodes[body[0] ?? 0] ?? 'PROTOCOL_INVALID';
   return { code, message: printable(new TextDecoder().decode(body.subarray(1))) };
 }
@@ -322,7 +330,7 @@ function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
   return joined;
 }
 
-/** Makes a foreign text safe for the log, where a line break would forge an entry. */
+/** Sanitises text from a peer for logging. A line break would let the peer forge a log entry. */
 function printable(text: string): string {
   return text.slice(0, sentenceLengthMax).replaceAll(/[^\x20-\x7e]/g, '?');
 }

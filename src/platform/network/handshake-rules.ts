@@ -1,9 +1,11 @@
 /**
- * Decides from the hellos of two nodes whether they may connect.
+ * Decides from two nodes' hello messages whether they may connect.
  *
- * Nodes of different clusters or placement tables would store each other's keys in the wrong places. A node that runs on an older
- * copy of its disk would answer as if it had writes that it has lost. Both ends run these checks, so both operators see a refusal.
- * The cluster id is compared before membership and incarnations, so a node of another cluster changes no state here.
+ * Nodes with different clusters or placement tables would store each other's keys in the wrong places. A node running on an older copy of
+ * its disk would serve reads without knowing that it has lost writes. Both ends run these checks, so a refusal is logged on both. The
+ * cluster id is compared before membership and incarnations, so a node of another cluster cannot change this node's state.
+ *
+ * The "cluster record" is the cluster's configuration, agreed by consensus. An incarnation ("life") is one run of a node's process.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -15,32 +17,37 @@ import { agreedSiblings } from './siblings-setting.ts';
 import type { Hello, HandshakeRefusal, RefusalCode, SpokenVersions } from './handshake-codec.ts';
 
 export interface HandshakeContext {
-  /** The versions of the protocol that this end speaks now; `spokenVersions` by default. */
+  /** The protocol versions that this node currently supports; `spokenVersions` by default. */
   readonly speaks?: () => SpokenVersions;
   readonly own: Omit<Hello, 'clusterId'>;
   /** The cluster id of this node, which it may adopt during the handshake. */
   readonly cluster?: Pick<ClusterAdmission, 'id' | 'hasMet'> | undefined;
-  /** Called before a hello is judged, if its sender has a cluster id, the right cluster name, and a trusted channel. */
+  /**
+   * Called before a hello is validated, provided that its sender has a cluster id, has the right cluster name, and passes `judgeChannel`.
+   */
   readonly onClusterId?: (hello: Hello & { readonly clusterId: string }) => void;
-  /** Whether a node that claims this id and has no cluster id may belong to another cluster; see `AddressAnswers.doubts`. */
+  /** Whether a peer that claims node id `id` and has no cluster id might belong to another cluster; see `AddressAnswers.doubts`. */
   readonly doubts?: (id: NodeId) => boolean;
   /** If set, the dialler sends this refusal instead of its hello. */
   readonly refusal?: HandshakeRefusal;
-  /** The node that this end dialled; undefined if it accepted the connection. */
+  /** The node that this end dialled; undefined for an inbound connection. */
   readonly dialled: NodeId | undefined;
-  /** Whether the cluster record names this node, as a member or as a node of another region. */
+  /** Whether the cluster record lists node `id`, either as a member or as a node of another region. */
   readonly isMember: (id: NodeId) => boolean;
-  /** The fingerprint of a node's cluster, if it differs from this node's cluster. */
+  /** The fingerprint of the cluster of node `id`, if that node is in another region; otherwise undefined. */
   readonly otherCluster?: (id: NodeId) => number | undefined;
-  /** The version of the cluster record that names the members. */
+  /** The version of the current cluster record. */
   readonly recordVersion: () => number;
-  /** How to treat a node that is not a member; see `strangerTerms`. */
+  /** How to treat a node that the cluster record does not list, given its cluster's fingerprint; see `strangerTerms`. */
   readonly strangerTerms?: (founding: number) => StrangerTerms;
-  /** The reason to distrust this node id on this connection; see `PeerChannel`. */
+  /**
+   * Returns a refusal if the peer may not claim node id `id` on this connection, for example because of its TLS certificate; see
+   * `PeerChannel`.
+   */
   readonly judgeChannel: (id: NodeId) => HandshakeRefusal | undefined;
-  /** Refuses an incarnation of a peer that must not connect; see `Admission`. */
+  /** Returns a refusal if this incarnation of the peer must not connect; see `Admission`. */
   readonly judgeLife: (peer: Introduction) => LifeRefusal | undefined;
-  /** Stores the incarnation of a peer before the connection opens; see `Admission`. */
+  /** Persists the peer's incarnation before the connection opens; see `Admission`. */
   readonly remember: (peer: Introduction) => Promise<void> | undefined;
 }
 
@@ -49,23 +56,23 @@ export function dials(self: NodeId, peer: NodeId): boolean {
   return self < peer;
 }
 
-/** The reason to refuse the other end; undefined if it is welcome. */
+/** Validates a peer's hello. Returns the refusal to send, or undefined if the peer may connect. */
 export function judgeHello(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
   const { own, cluster } = context;
-  // This comes first, so that an unauthenticated node learns nothing else about this cluster.
+  // Check the channel first, so that an unauthenticated node learns nothing else about this cluster.
   const refusedChannel = context.judgeChannel(hello.id);
   if (refusedChannel !== undefined) return refusedChannel;
   if (hello.clusterName !== own.clusterName) {
     return refusal(
       'WRONG_CLUSTER',
       `${own.id} belongs to cluster ${JSON.stringify(own.clusterName)}, ${hello.id} to ` +
-        `${JSON.stringify(hello.clusterName)}: check the addresses, or the cluster name of both`,
+        `${JSON.stringify(hello.clusterName)}: check the addresses and both nodes' cluster names`,
     );
   }
   if (hello.clusterId !== undefined) context.onClusterId?.({ ...hello, clusterId: hello.clusterId });
   const refused = judgeClusterId(hello, context) ?? judgeNode(hello, context);
   if (refused === undefined || cluster?.id === undefined) return refused;
-  // The other end acts on a refusal only if it comes from its own cluster.
+  // Attach this node's cluster id, because the peer acts only on refusals from its own cluster.
   const hasMet = cluster.hasMet(introductionOf(hello));
   return { ...refused, offer: { clusterId: cluster.id, disk: own.log.generation, hasMet } };
 }
@@ -76,7 +83,7 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
   const isMember = context.isMember(hello.id);
   const founding = isMember ? context.otherCluster?.(hello.id) : hello.fingerprint;
   const region = founding === undefined ? undefined : context.strangerTerms?.(founding).region;
-  // A node of an unknown cluster is refused later with `UNKNOWN_NODE`, which also tells it if its region was removed.
+  // A node of an unknown cluster is refused later with `UNKNOWN_NODE`. That refusal also reports whether the node's region was removed.
   if (!isMember && region === undefined && hello.fingerprint !== own.fingerprint) return undefined;
   const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
   if (isExpectedCluster(claimed, { own: ownId, region })) {
@@ -85,42 +92,46 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
       return undefined;
     return refusal(
       'NO_CLUSTER_ID',
-      `neither ${own.id} nor ${hello.id} has a cluster id, and ${own.id} has not found such a node at its address for ` +
-        `${hello.id} yet. If this persists, they belong to different clusters: check the addresses`,
+      `neither ${own.id} nor ${hello.id} has a cluster id, and ${own.id} has not yet verified this peer by dialling the configured address of ` +
+        `${hello.id}. If this persists, the nodes belong to different clusters: check the addresses`,
     );
   }
   if (region !== undefined) {
     return refusal(
       'WRONG_CLUSTER',
-      `${own.id} knows region ${region.name} as cluster ${region.id}, and ${hello.id} has ${claimed ?? 'no cluster id yet'}: ` +
+      `${own.id} knows region ${region.name} as cluster ${region.id}, but ${hello.id} has ${claimed ?? 'no cluster id yet'}: ` +
         'if that region was re-created or restored, run "mini-dynamo regions add" again',
     );
   }
   if (claimed !== undefined && ownId !== undefined) {
     return refusal(
       'WRONG_CLUSTER',
-      `${own.id} belongs to cluster ${ownId}, ${hello.id} to cluster ${claimed}: check the addresses and the data ` +
-        'directories of both',
+      `${own.id} belongs to cluster ${ownId}, ${hello.id} to cluster ${claimed}: check the addresses and data ` +
+        'directories of both nodes',
     );
   }
   const [having, lacking] = claimed === undefined ? [own.id, hello.id] : [hello.id, own.id];
   return refusal(
     'NO_CLUSTER_ID',
-    `${having} belongs to cluster ${claimed ?? ownId}, and ${lacking} has no cluster id yet. A member adopts the id ` +
-      'within seconds; otherwise check that each node has the correct address of the other',
+    `${having} belongs to cluster ${claimed ?? ownId}, and ${lacking} has no cluster id yet. A member normally adopts the id ` +
+      'within seconds. If this persists, check that each node has the correct address for the other',
   );
 }
 
 function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
   const { own, dialled } = context;
   if (hello.id === own.id) {
-    return refusal('OWN_ID', `both ends are called ${own.id}: give each node its own id and address`);
+    return refusal(
+      'OWN_ID',
+      `both ends of the connection have node id ${own.id}: give each node its own id and address`,
+    );
   }
   const isMember = context.isMember(hello.id);
   const terms = isMember ? undefined : context.strangerTerms?.(hello.fingerprint);
   if (!isMember && terms?.region === undefined) {
-    const message = `${own.id} knows no node ${hello.id}: it is not in the list of nodes, or has left the cluster`;
-    // A node of another cluster must not mistake this for its own removal.
+    const message = `${own.id} does not know node ${hello.id}: ${hello.id} is not in the node list, or has left the cluster`;
+    // Send the record version only to a node of this cluster or of a removed region. Any other node would wrongly conclude that it has been
+    // removed from its own cluster.
     const isOfCluster = hello.epoch === own.epoch && hello.fingerprint === own.fingerprint;
     const recordVersion = isOfCluster ? context.recordVersion() : terms?.since;
     return { ...refusal('UNKNOWN_NODE', message), ...(recordVersion === undefined ? {} : { recordVersion }) };
@@ -128,18 +139,21 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
   if (dialled !== undefined && hello.id !== dialled) {
     return refusal(
       'WRONG_NODE',
-      `the address of ${dialled} is answered by ${hello.id}: correct it in the list of nodes`,
+      `dialled ${dialled} but reached ${hello.id}: correct the address of ${dialled} in the node list`,
     );
   }
-  // A node that the cluster record does not list is never dialled, so it may dial in whatever its id.
+  // A node that the cluster record does not list is never dialled, so the rule that the smaller id dials does not apply to it.
   if (dialled === undefined && isMember && dials(own.id, hello.id)) {
-    return refusal('WRONG_DIRECTION', `${own.id} dials ${hello.id}, not the other way round`);
+    return refusal(
+      'WRONG_DIRECTION',
+      `${hello.id} must wait for ${own.id} to connect: the node with the smaller id opens the connection`,
+    );
   }
   const otherCluster = terms?.region?.founding ?? context.otherCluster?.(hello.id);
   if (otherCluster !== undefined) {
     if (hello.fingerprint !== otherCluster) {
       const message =
-        `${hello.id} is not in the cluster that ${own.id} knows as its region: if that cluster was re-created, remove the ` +
+        `${hello.id} is in a different cluster than ${own.id} has on record for ${hello.id}'s region. If that region's cluster was re-created, remove the ` +
         'region and add it again';
       return refusal('WRONG_CLUSTER', message);
     }
@@ -150,32 +164,32 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
         `(fingerprint ${hex(hello.fingerprint)}). The node list, weights, zones, vnodes and n must be the same on all nodes`,
     );
   }
-  // If either end has the setting from the cluster record, a difference is allowed: the outdated node will learn it from the other
-  // end.
+  // A mismatch is allowed if either end takes its siblings setting from the cluster record, because the outdated end will learn the setting
+  // from the other.
   const isAgreed = hello.siblings === agreedSiblings || own.siblings === agreedSiblings;
   if (hello.siblings !== own.siblings && !isAgreed) {
     return refusal(
       'SETTINGS_DIFFER',
-      `${own.id} keeps siblings of ${siblingKeysText(own)}, ${hello.id} of ${siblingKeysText(hello)}: start both with the same "siblings" in ` +
-        'their nodes files; "mini-dynamo settings" changes them on all nodes',
+      `${own.id} keeps siblings for ${siblingKeysText(own)}, but ${hello.id} for ${siblingKeysText(hello)}. Set the same "siblings" in ` +
+        'both nodes files, or cluster-wide with "mini-dynamo settings"',
     );
   }
   const refusedLife = context.judgeLife(introductionOf(hello));
   return refusedLife === undefined ? undefined : lifeRefusal(own.id, hello, refusedLife);
 }
 
-/** The part of a hello that the transport reports. */
+/** Extracts from a hello the peer identity that the transport reports to its handler. */
 export function identityOf({ id, incarnation, life }: Hello): PeerIdentity {
   return { id, incarnation, life };
 }
 
-/** The introduction of the other end, which may have been admitted although the cluster record does not name it. */
+/** Like `introductionOf`, but adds the fingerprint of the peer's cluster if the cluster record does not list the peer. */
 export function introductionTo({ isMember }: Pick<HandshakeContext, 'isMember'>, hello: Hello): Introduction {
   const introduction = introductionOf(hello);
   return isMember(hello.id) ? introduction : { ...introduction, founding: hello.fingerprint };
 }
 
-/** The part of a hello that decides whether the incarnation may connect. */
+/** Extracts the fields of a hello that determine whether this incarnation may connect. */
 export function introductionOf({ id, incarnation, life, log }: Hello): Introduction {
   return { id, incarnation, life, log };
 }
@@ -185,7 +199,7 @@ function lifeRefusal(own: NodeId, hello: Hello, { code, known }: LifeRefusal): H
   const message =
     code === 'ROLLED_BACK'
       ? `${lives}: the data directory of ${hello.id} was lost or rolled back to an older copy`
-      : `${lives}, which is connected now: two processes call themselves ${hello.id}, perhaps on copies of one ` +
+      : `${lives}, which is connected now: two processes are running as ${hello.id}, possibly on copies of the same ` +
         'data directory. Stop one of them permanently';
   return { code, message, known };
 }

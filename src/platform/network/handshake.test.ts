@@ -226,11 +226,16 @@ describe('a node that does not belong here is refused, and both ends report why'
       talk(context(hello(n1)), context(hello(n2, keeping(cart)))),
       'acceptor',
       'SETTINGS_DIFFER',
-      /n2 keeps siblings of keys under "cart\/", n1 of no keys: start both/,
+      /n2 keeps siblings for keys under "cart\/", but n1 for no keys\. Set the same/,
     );
     const many = Array.from({ length: 32 }, (_, at) => ({ ...cart, prefix: `${at}/`.padEnd(256) }));
     const byLongList = talk(context(hello(n1, keeping(...many))), context(hello(n2, keeping(cart, ...many))));
-    assertRefused(byLongList, 'acceptor', 'SETTINGS_DIFFER', /\(checksum [0-9a-f]+\), n1 .* same "siblings"/);
+    assertRefused(
+      byLongList,
+      'acceptor',
+      'SETTINGS_DIFFER',
+      /\(checksum [0-9a-f]+\), but n1 .* same "siblings"/,
+    );
     const [dialler] = talk(
       context(hello(n1, keeping(cart, profile))),
       context(hello(n2, keeping(profile, cart))),
@@ -246,12 +251,12 @@ describe('a node that does not belong here is refused, and both ends report why'
 
   test('the same id as this node', () => {
     const ends = talk(context(hello(n2), { dialled: n2 }), context(hello(n2)));
-    assertRefused(ends, 'acceptor', 'OWN_ID', /both ends are called n2/);
+    assertRefused(ends, 'acceptor', 'OWN_ID', /both ends of the connection have node id n2/);
   });
 
   test('an id that is not in the list of nodes', () => {
     const ends = talk(context(hello('n0' as NodeId), { dialled: n2 }), context(hello(n2)));
-    assertRefused(ends, 'acceptor', 'UNKNOWN_NODE', /n2 knows no node n0/);
+    assertRefused(ends, 'acceptor', 'UNKNOWN_NODE', /n2 does not know node n0/);
   });
 
   test('a node other than the dialled node', () => {
@@ -259,12 +264,12 @@ describe('a node that does not belong here is refused, and both ends report why'
       context(hello(n1), { isMember: () => true }),
       context(hello('n3' as NodeId), { dialled: undefined }),
     );
-    assertRefused(ends, 'dialler', 'WRONG_NODE', /the address of n2 is answered by n3/);
+    assertRefused(ends, 'dialler', 'WRONG_NODE', /dialled n2 but reached n3/);
   });
 
   test('a connection from the end that should have been dialled', () => {
     const ends = talk(context(hello(n2), { dialled: n1 }), context(hello(n1), { dialled: undefined }));
-    assertRefused(ends, 'acceptor', 'WRONG_DIRECTION', /n1 dials n2/);
+    assertRefused(ends, 'acceptor', 'WRONG_DIRECTION', /n2 must wait for n1 to connect/);
   });
 
   test('an outdated incarnation, at either end, which is told the incarnation that its peer knows', () => {
@@ -402,17 +407,17 @@ describe('bytes that are not a handshake', () => {
     assert.match(refusalOf(acceptor, withByte(3 + 26, 0)), /do not add up/);
     assert.match(refusalOf(acceptor, withByte(3 + 26, 200)), /do not add up/);
     assert.match(refusalOf(acceptor, withByte(3 + 29, 99)), /do not add up/);
-    assert.match(refusalOf(acceptor, withByte(3 + 27, 0x2f)), /the node id in a hello is invalid/);
+    assert.match(refusalOf(acceptor, withByte(3 + 27, 0x2f)), /the node id in the handshake is invalid/);
     assert.match(refusalOf(acceptor, withByte(3 + 34, 99)), /do not add up/);
     assert.match(
       refusalOf(acceptor, withByte(good.length - 1, 0x2f)),
-      /the disk generation in a hello is invalid/,
+      /the disk generation in the handshake is invalid/,
     );
     assert.match(refusalOf(acceptor, withByte(0, 7)), /unknown kind 7/);
     assert.match(refusalOf(acceptor, [...encodePreface(), 1, 0, 0]), /do not add up/);
     assert.match(
       refusalOf(acceptor, [...encodePreface(), 4, 0, 2, 1, 1]),
-      /a known-life message has the wrong length/,
+      /the known-incarnation message has the wrong length/,
     );
     assert.match(refusalOf(acceptor, [...encodePreface(), ...encodeWelcome()]), /unexpected welcome/);
     assert.match(refusalOf(acceptor, [...encodePreface(), ...good, ...good]), /second hello/);

@@ -1,17 +1,17 @@
 /**
- * The handshake of one connection as a state machine without a socket: bytes in, bytes and an outcome out.
+ * The handshake of one connection, as a state machine without I/O. It consumes received bytes, and produces bytes to send and an outcome.
  *
- *   dialler                      acceptor
- *   preface, hello        →
- *                                (remembers the dialler's life)
- *                         ←      preface, hello     or preface, refusal
- *   (remembers the acceptor's life)
- *   welcome, frames …     →                         or refusal
- *                         ←      frames …
+ *   dialler                              acceptor
+ *   preface, hello                 →
+ *                                        (persists the dialler's incarnation)
+ *                                  ←     preface, then hello or refusal
+ *   (persists the acceptor's incarnation)
+ *   welcome and frames, or refusal →
+ *                                  ←     frames
  *
- * Both ends check the other's hello before the connection counts as open, so no frame is sent to a node that would refuse it. A
- * "life" is an incarnation: one run of a node's process. Each end stores the other's incarnation on disk before the connection opens;
- * `storage/node-files/known-peers.ts` explains why. While one end stores it, the other end sends nothing.
+ * Each end validates the other's hello before the connection opens, so no frame is sent to a node that would refuse it. Each end also
+ * persists the other's incarnation, which identifies one run of a node's process; `storage/node-files/known-peers.ts` explains why. While
+ * one end is persisting, the other end sends nothing.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -41,23 +41,20 @@ export type HandshakeOutcome =
   | {
       readonly kind: 'open';
       readonly peer: Introduction;
-      /** The version of the protocol that both ends speak from now on. */
+      /** The negotiated protocol version. */
       readonly version: number;
       readonly rest: Uint8Array;
     }
-  /** This end refuses, and has sent the refusal. */
+  /** This end refused the connection, and has sent the refusal. */
   | { readonly kind: 'refused'; readonly refusal: HandshakeRefusal; readonly peer: PeerIdentity | undefined }
-  /**
-   * The other end refuses; the refusal holds that end's message. `peer` is the identity that it claimed, if
-   * any.
-   */
+  /** The other end refused the connection. `refusal` holds its message, and `peer` is the identity that it claimed, if any. */
   | {
       readonly kind: 'refused-by-peer';
       readonly refusal: HandshakeRefusal;
       readonly peer: PeerIdentity | undefined;
     };
 
-/** There is no outcome yet: the caller waits for `done`, and then calls `remembered`. */
+/** The handshake is paused while the peer's incarnation is persisted. The caller must wait for `done`, and then call `remembered`. */
 export interface Remembering {
   readonly kind: 'remembering';
   readonly done: Promise<void>;
@@ -68,7 +65,7 @@ export class Handshake {
   readonly #send: (bytes: Uint8Array) => void;
   readonly #reader = new HandshakeReader();
   readonly #speaks: SpokenVersions;
-  /** The latest version that both ends speak. */
+  /** The negotiated protocol version: the highest that both ends support. */
   #version = 0;
   #peer: Hello | undefined;
   #hasSentPreface = false;
@@ -80,7 +77,7 @@ export class Handshake {
     this.#send = send;
   }
 
-  /** Sends a hello if this end dialled. The accepting end waits for it. */
+  /** Starts the handshake. The dialler sends its hello; the acceptor only waits. */
   start(): void {
     const { refusal } = this.#context;
     if (refusal !== undefined) this.#say(encodeRefusal(refusal));
@@ -93,12 +90,12 @@ export class Handshake {
     return this.#isRemembering ? undefined : this.#readOn();
   }
 
-  /** Continues once the incarnation of the other end is stored. */
+  /** Resumes the handshake after the peer's incarnation has been persisted. */
   remembered(): HandshakeOutcome | Remembering | undefined {
     this.#isRemembering = false;
     const hello = this.#peer;
     if (hello === undefined) return undefined;
-    // A later incarnation of the same node may have connected meanwhile.
+    // Validate the hello again, because a later incarnation of the same node may have connected in the meantime.
     const refusal = judgeHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
     return this.#letIn(hello) ?? this.#readOn();
@@ -133,11 +130,13 @@ export class Handshake {
       case 'refusal':
         return { kind: 'refused-by-peer', refusal: message.refusal, peer: this.#peerIdentity };
       case 'hello':
-        return this.#peer === undefined ? this.#onHello(message.hello) : this.#refuseOrder('a second hello');
+        return this.#peer === undefined
+          ? this.#onHello(message.hello)
+          : this.#refuseOrder('a second hello message');
       case 'welcome':
         // Only the dialler sends a welcome, after the acceptor's hello.
         return this.#peer === undefined || this.#isDialler
-          ? this.#refuseOrder('an unexpected welcome')
+          ? this.#refuseOrder('an unexpected welcome message')
           : this.#opened(this.#peer);
     }
   }
@@ -146,8 +145,8 @@ export class Handshake {
     this.#peer = hello;
     const refusal = judgeHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
-    // A node that the cluster record does not list is not stored: it is only asked for its region's cluster record, and reconnects
-    // later.
+    // Do not persist the incarnation of a node that is missing from the cluster record (the cluster's configuration). Such a connection is
+    // used only to fetch the cluster record of the node's region, and the node reconnects afterwards.
     const done = this.#context.isMember(hello.id) ? this.#context.remember(introductionOf(hello)) : undefined;
     if (done === undefined) return this.#letIn(hello);
     this.#isRemembering = true;
@@ -164,7 +163,7 @@ export class Handshake {
   }
 
   #opened(hello: Hello): HandshakeOutcome {
-    // This node may have got a cluster id while it waited for the welcome.
+    // Check again, because this node may have adopted a cluster id while waiting for the welcome.
     const refusal = judgeClusterId(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
     const peer = introductionTo(this.#context, hello);
@@ -187,7 +186,10 @@ export class Handshake {
   }
 
   #refuseOrder(what: string): HandshakeOutcome {
-    return this.#refuse({ code: 'PROTOCOL_INVALID', message: `the other end sent ${what}` });
+    return this.#refuse({
+      code: 'PROTOCOL_INVALID',
+      message: `invalid handshake: the other end sent ${what}`,
+    });
   }
 
   #refuse(refusal: HandshakeRefusal): HandshakeOutcome {

@@ -1,9 +1,9 @@
 /**
- * Keeps repeated connection failures out of the log. A peer that is down or refuses this node is dialled again for hours, and an unknown
- * host may connect repeatedly.
+ * Suppresses repeated log lines about connection failures. A peer that is down or refuses connections may be redialled for hours, and an
+ * unknown host may connect repeatedly.
  *
- * For each source (a peer or an address), a line is logged only if the message has changed, and at most once per interval. The last
- * message is remembered for a limited number of sources.
+ * For each source (a peer or an address), a line is logged only if the message has changed, and at most once per interval. The last message
+ * is remembered for a limited number of sources.
  */
 
 import { networkLimits } from '../network-limits.ts';
@@ -16,7 +16,7 @@ interface LoggedMessage {
 export class LogThrottle {
   readonly #lastLogged = new Map<string, LoggedMessage>();
 
-  /** Whether `message` is new for `source`; if so, counts it as logged. */
+  /** Whether `message` should be logged for `source`. If so, records it as logged. */
   isNews(source: string, message: string, nowMs: number): boolean {
     const last = this.#lastLogged.get(source);
     if (last !== undefined) {
@@ -33,7 +33,7 @@ export class LogThrottle {
     return true;
   }
 
-  /** Notes that the source has recovered, so that its next failure is logged. */
+  /** Clears the state of a source that has recovered, so that its next failure is logged. */
   forget(source: string): void {
     this.#lastLogged.delete(source);
   }

@@ -1,14 +1,13 @@
 /**
- * The queue of frames to one peer. All frames queued in one event-loop tick are sent in one write, except the remaining pieces of very
- * large frames.
+ * The queue of outgoing frames for one peer. All frames queued in one event loop tick are sent in one write, except very large frames.
  *
- * Small frames are copied one after another, with their length prefixes, into a buffer called the slab. Larger frames go to the socket
- * uncopied. The largest frames are sent in pieces (`frame-format.ts`), one per `flush`, so that other frames can pass between the pieces.
- * Otherwise a value of several MiB would delay heartbeats and small requests.
+ * Small frames are copied, with their length prefixes, into a shared buffer called the slab. Larger frames are passed to the socket without
+ * copying. Very large frames are sent in fragments ("pieces", see `frame-format.ts`), one per `flush`, so that other frames can be
+ * interleaved. Otherwise a value of several MiB would delay heartbeats and small requests.
  *
- * The slab is overwritten only after the socket has passed all its bytes to the kernel (`writableLength` is 0). Over TLS that happens
- * only after `write` has returned, but nearly always by the next tick, so the check is repeated for the first frame of each tick. A
- * single slab is therefore enough while the peer keeps up. Otherwise a new slab is allocated whenever the current slab is full.
+ * The slab is reused only after the socket has passed all its bytes to the kernel (`writableLength` is 0). With TLS this happens after
+ * `write` returns, but nearly always by the next tick, so the check is repeated for the first frame of each tick. One slab is therefore
+ * enough while the peer keeps up. If the peer falls behind, a new slab is allocated whenever the current one fills.
  */
 
 import type { Writable } from 'node:stream';
@@ -21,21 +20,24 @@ const noBytes: Uint8Array = new Uint8Array(0);
 
 export interface OutboundQueueOptions {
   readonly socket: Writable;
-  /** Maximum bytes that may wait here and in the socket together. */
+  /** Maximum bytes buffered in this queue and the socket combined. */
   readonly queueBytesMax: number;
 }
 
 export class OutboundQueue {
   readonly #socket: Writable;
   readonly #queueBytesMax: number;
-  /** Chunks that are sent before the open part of the slab. */
+  /** Queued chunks that must be sent before the slab's pending range (`#start` to `#end`). */
   #chunks: Uint8Array[] = [];
   #slab = Buffer.allocUnsafeSlow(networkLimits.peerSlabBytes);
-  /** Start of the open part of the slab: queued bytes that the socket doesn't have yet. */
+  /** Start of the slab's pending range: bytes that have not yet been passed to the socket or to `#chunks`. */
   #start = 0;
   #end = 0;
   #queuedBytes = 0;
-  /** Frames that are sent in pieces. `#longSent` counts the bytes sent of the first frame, and `#longBytes` the unsent bytes of all. */
+  /**
+   * Large frames to be sent in pieces. `#longSent` is the number of bytes of the first frame already sent. `#longBytes` is the total of
+   * unsent bytes.
+   */
   readonly #long: { readonly head: Uint8Array; readonly tail: Uint8Array }[] = [];
   #longSent = 0;
   #longBytes = 0;
@@ -78,14 +80,14 @@ export class OutboundQueue {
     return true;
   }
 
-  /** Whether parts of large frames wait for a further `flush`. */
+  /** Whether pieces of large frames remain, so that another `flush` is needed. */
   get hasMore(): boolean {
     return this.#long.length > 0;
   }
 
   /**
-   * Writes all queued frames and one piece of a large frame. While the socket is congested, frames gather here in whole slabs, until the
-   * socket's `drain` calls this again.
+   * Writes all queued frames and one piece of a large frame. Does nothing while the socket applies backpressure: frames then accumulate in
+   * slabs until the `drain` event triggers another flush.
    */
   flush(): void {
     if (this.#socket.writableNeedDrain) return;
@@ -93,7 +95,7 @@ export class OutboundQueue {
     this.#write();
   }
 
-  /** Writes everything, even to a congested socket, before it is closed. */
+  /** Writes everything, ignoring backpressure. Used before the socket is closed. */
   flushAnyway(): void {
     while (this.#long.length > 0) this.#takePiece();
     this.#write();
@@ -117,7 +119,7 @@ export class OutboundQueue {
     this.#reuseSlab();
   }
 
-  /** Queues the next piece of the first large frame, after the frames that are queued already. */
+  /** Queues the next piece of the oldest large frame, behind the frames that are already queued. */
   #takePiece(): void {
     const first = this.#long[0];
     if (first === undefined) return;
@@ -146,7 +148,7 @@ export class OutboundQueue {
     this.#longSent = 0;
   }
 
-  /** Resets the slab if the kernel has all of its bytes. The queue must be empty. */
+  /** Rewinds the slab if the socket has passed all its bytes to the kernel. The queue must be empty. */
   #reuseSlab(): void {
     if (this.#socket.writableLength === 0) this.#start = this.#end = 0;
   }

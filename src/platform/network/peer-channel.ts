@@ -1,6 +1,6 @@
 /**
- * A channel is a plain or TLS connection on which two nodes run their handshake. It consists of a socket, the event that signals that
- * the socket is ready, and a check of whether the other end may claim a given node id.
+ * A channel is a plaintext or TLS connection on which two nodes run their handshake. It consists of a socket, the socket's ready event, and
+ * a function that checks whether the other end may claim a given node id.
  */
 
 import { connect, type Socket } from 'node:net';
@@ -11,10 +11,10 @@ import type { HandshakeRefusal } from './handshake-codec.ts';
 
 export interface PeerAddress {
   readonly id: NodeId;
-  /** A name or an IP address, IPv6 without brackets. */
+  /** A host name or IP address. IPv6 addresses have no brackets. */
   readonly host: string;
   readonly port: number;
-  /** See `PeerPlace`. */
+  /** The fingerprint of the peer's cluster, if the peer is in another region; see `PeerPlace`. */
   readonly founding?: number;
 }
 
@@ -26,11 +26,11 @@ export function peerAddressOf({ address, ...peer }: PeerPlace): PeerAddress {
 }
 
 export interface PeerChannel {
-  /** Connecting or connected; nothing has been read from it. */
+  /** The socket, which may still be connecting. Nothing has been read from it. */
   readonly socket: Socket;
   /** The event after which this end may send; undefined if it may send immediately. */
   readonly readyEvent: 'secureConnect' | undefined;
-  /** The reason to distrust this node id on this channel, if any. Called after the other end has sent its hello. */
+  /** Returns a refusal if the other end may not claim node id `id` on this channel. Called after its hello arrives. */
   readonly judge: (id: NodeId) => HandshakeRefusal | undefined;
 }
 

@@ -1,6 +1,4 @@
-/**
- * One open connection to a peer: frames in, frames out, until either end closes it.
- */
+/** An established connection to a peer. It sends and receives frames until either end closes it. */
 
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -14,16 +12,16 @@ import { OutboundQueue } from './outbound-queue.ts';
 import { describeSocketError } from './socket-error.ts';
 
 export interface PeerConnectionOptions {
-  /** A socket after its handshake. The connection owns it from now on. */
+  /** A socket that has completed the handshake. The connection takes ownership of it. */
   readonly socket: Socket;
   readonly peer: PeerIdentity;
-  /** The version of the protocol that both ends speak. */
+  /** The negotiated protocol version. */
   readonly version: number;
   readonly frameBytesMax: number;
   readonly queueBytesMax: number;
-  /** Silence after which the connection is closed; undefined for no limit. */
+  /** The connection is closed after this long without incoming data; undefined for no limit. */
   readonly silentMsMax?: number;
-  /** See `TransportHandler.unansweredMs`. */
+  /** How long the peer has left a probe unanswered; 0 if no probe is outstanding. See `TransportHandler.unansweredMs`. */
   readonly unansweredMs?: () => number;
   readonly clock: Clock;
   readonly observer: Observer;
@@ -32,20 +30,20 @@ export interface PeerConnectionOptions {
   readonly onLost: (connection: PeerConnection, reason: string) => void;
 }
 
-/** The connection is checked this many times per `silentMsMax`, and closed after this many silent checks in a row. */
+/** The connection is checked this many times per `silentMsMax`, and is closed if this many consecutive checks find no new data. */
 const silentChecksMax = 8;
 
 export class PeerConnection {
   readonly peer: PeerIdentity;
   readonly version: number;
   readonly frameBytesMax: number;
-  /** Monotonic time of the opening. */
+  /** When the connection was opened (monotonic ms). */
   readonly openedMs: number;
   /** Resolves when the socket is closed. */
   readonly closed: Promise<void>;
-  /** Whether frames wait for `flush`. The transport maintains it. */
+  /** Whether the connection is in the transport's list of connections to flush. Set by the transport. */
   isQueued = false;
-  /** Monotonic time of the last incoming data; at first, the time of the opening. */
+  /** When data was last received (monotonic ms); initially `openedMs`. */
   lastHeardMs: number;
   readonly #options: PeerConnectionOptions;
   readonly #queue: OutboundQueue;
@@ -89,7 +87,7 @@ export class PeerConnection {
     return this.#options.socket instanceof TLSSocket;
   }
 
-  /** Reads bytes from the socket. The transport also passes the bytes that came after the handshake. */
+  /** Processes bytes from the socket. The transport also calls this with any bytes that arrived together with the end of the handshake. */
   receive(chunk: Uint8Array): void {
     if (this.#isLost) return;
     if (chunk.length > 0) this.lastHeardMs = this.#options.clock.monotonicNow();
@@ -97,8 +95,8 @@ export class PeerConnection {
     try {
       refusal = this.#reader.push(chunk);
     } catch (error) {
-      // A handler that throws is a bug of this program, but a frame must never crash the process.
-      refusal = `handling its frame failed: ${errorMessageOf(error)}`;
+      // An exception in a handler is a bug, but an incoming frame must never crash the process.
+      refusal = `failed to handle a frame from the peer: ${errorMessageOf(error)}`;
       const stack = isError(error) ? error.stack : undefined;
       this.#options.observer.log('error', 'peer.handler-failed', `${this.peer.id}: ${refusal}`, { stack });
     }
@@ -116,7 +114,7 @@ export class PeerConnection {
     if (this.#queue.hasMore && !this.#options.socket.writableNeedDrain) this.#flushNextTurn();
   }
 
-  /** Closes the connection at once; queued frames are lost. */
+  /** Closes the connection immediately, discarding queued frames. */
   destroy(reason: string): void {
     this.#lose(reason);
     this.#options.socket.destroy();
@@ -134,8 +132,9 @@ export class PeerConnection {
   }
 
   /**
-   * Closes a silent connection. After an outage TCP retries at growing intervals of up to two minutes, while a new connection works at
-   * once. Silence is counted in checks rather than in time, so that a stall of this process counts as at most one check.
+   * Closes the connection if the peer stays silent. After an outage, reconnecting is faster than waiting for TCP retransmission, which
+   * backs off for up to two minutes. Silence is measured in checks rather than elapsed time, so that a stall of this process counts as at
+   * most one check.
    */
   #watch(silentMsMax: number): void {
     const heardMs = this.lastHeardMs;

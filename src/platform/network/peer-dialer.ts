@@ -1,8 +1,8 @@
 /**
- * Keeps one connection to one peer. After a failure or a loss it pauses, and then dials again.
+ * Maintains one connection to one peer, and redials with backoff after a failed attempt or a lost connection.
  *
- * Each attempt starts after the last socket has been closed, so there is at most one. A peer that accepts connections and then
- * stays silent costs one socket, not thousands.
+ * An attempt starts only after the previous socket has closed, so at most one socket is open at a time. A peer that accepts connections but
+ * never responds therefore cannot exhaust this node's sockets.
  */
 
 import type { Socket } from 'node:net';
@@ -15,7 +15,7 @@ import type { PeerChannel } from './peer-channel.ts';
 import type { PeerConnection } from './peer-connection.ts';
 
 export interface PeerDialerOptions {
-  /** Starts to connect. */
+  /** Starts a connection attempt. */
   readonly connect: () => PeerChannel;
   readonly clock: Clock;
   readonly random: Random;
@@ -37,7 +37,7 @@ export class PeerDialer {
     this.#options = options;
   }
 
-  /** Dials now, and again after each loss, until `stop`. */
+  /** Dials now, and redials whenever the connection fails, until `stop` is called. */
   dial(): void {
     const { connect, context, clock, handshakeTimeoutMs } = this.#options;
     const channel = connect();
@@ -78,9 +78,9 @@ export class PeerDialer {
 }
 
 /**
- * The pause before the next attempt. `failures` counts consecutive failures; it is 0 after a stable connection.
+ * The delay before the next connection attempt. `failures` counts consecutive failures; it is 0 after a stable connection.
  *
- * The pause grows exponentially with "equal jitter" (half fixed, half random), so that the nodes of a restarting cluster don't all dial at
+ * The delay grows exponentially with "equal jitter" (half fixed, half random), so that the nodes of a restarting cluster don't all dial at
  * the same time.
  */
 export function reconnectDelayMs(failures: number, random: Random): number {

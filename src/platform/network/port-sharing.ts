@@ -1,11 +1,11 @@
 /**
- * One port for several protocols: the first bytes of a connection identify its protocol.
+ * Serves several protocols on one port. The first bytes of a connection identify its protocol.
  *
- * Connections between nodes start with a zero byte, Redis requests with `*` or the name of a command. Any other connection goes to the last
- * protocol of the list, HTTP. The inspected bytes are put back, so the protocol reads the connection from the first byte.
+ * Connections between nodes start with a zero byte. Redis requests start with `*` or a command name. Any other connection goes to the last
+ * protocol in the list, HTTP. The inspected bytes are pushed back, so the protocol handler reads the connection from its first byte.
  *
- * A connection whose first bytes stay ambiguous for too long is closed. A connection that has sent nothing stays open, since clients
- * connect in advance. At the connection limit, idle connections are closed to make room for new ones.
+ * A connection whose first bytes stay ambiguous for too long is closed. A connection that has sent nothing stays open, since clients may
+ * connect before they have a request. At the connection limit, idle connections are closed to make room for new ones.
  */
 
 import { createServer, type Server, type Socket } from 'node:net';
@@ -19,27 +19,27 @@ import { describeSocketError } from './socket-error.ts';
 
 export interface PortProtocol {
   /**
-   * Whether a connection with these first bytes speaks this protocol; undefined if more bytes are needed, at most
-   * `limits.firstBytesMax`. The first protocol that claims a connection gets it.
+   * Whether a connection that starts with these bytes uses this protocol; undefined if more bytes are needed to decide. At most
+   * `limits.firstBytesMax` bytes are awaited. The first protocol that returns true gets the connection.
    */
   readonly claims: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
   /**
-   * Takes over an unread connection. It must attach its listeners before it returns, handle `end` (the socket stays open for
-   * writing after it), and finally close the connection.
+   * Takes ownership of a connection from which nothing has been consumed. The implementation must attach its listeners before returning,
+   * and must eventually close the socket. It must also handle `end`, since the socket is left half-open after that event.
    */
   readonly accept: (socket: Socket) => void;
   /** Set if `accept` reads the socket directly rather than through `data` events. The socket then stays paused, so no bytes are lost. */
   readonly acceptsPaused?: true;
-  /** Closes idle connections because the node has too many; false if there are none. */
+  /** Called at the connection limit to close idle connections. Returns false if there are none. */
   readonly closeIdle?: () => boolean;
 }
 
 export interface SharedPortOptions {
-  /** Address to bind; empty for all. IPv6 without brackets. */
+  /** The address to bind; empty for all interfaces. IPv6 addresses have no brackets. */
   readonly host: string;
-  /** 0 for any free port. */
+  /** The port to bind; 0 for any free port. */
   readonly port: number;
-  /** Whether other processes with this option may listen on the port too. Each gets some of the connections. */
+  /** Enables `SO_REUSEPORT`, so that several processes can listen on the port. The kernel distributes connections among them. */
   readonly reusePort?: boolean;
   readonly protocols: readonly PortProtocol[];
   readonly clock: Clock;
@@ -47,8 +47,8 @@ export interface SharedPortOptions {
   /** `networkLimits.firstBytesTimeoutMs` by default. */
   readonly firstBytesTimeoutMs?: number;
   /**
-   * `networkLimits.connectionsMax` by default. Beyond it a new connection replaces
-   * an idle one, or is closed at once.
+   * Maximum open connections; `networkLimits.connectionsMax` by default. At the limit, a new connection evicts an idle one, or is closed
+   * immediately if none is idle.
    */
   readonly connectionsMax?: number;
 }
@@ -81,7 +81,7 @@ export class SharedPort {
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', (cause) => {
         const what = `cannot listen on ${host === '' ? '*' : host} port ${port}: ${describeSocketError(cause)}`;
-        const whatToDo = 'stop the process that uses it, or give this node another address';
+        const whatToDo = 'stop the process that is using the port, or give this node another address';
         reject(new StoreError('CONFIG_INVALID', `${what}; ${whatToDo}`, { cause, retryable: true }));
       });
       const backlog = networkLimits.connectionsBacklogMax;
@@ -145,7 +145,7 @@ export class SharedPort {
     socket.on('data', onData).on('end', onEnd).on('error', onError).on('close', decide);
   }
 
-  /** Closes an idle connection to make space for a new one; false if all are in use. */
+  /** Closes an idle connection to make room for a new one. Returns false if none is idle. */
   #makeRoom(): boolean {
     const [oldest] = this.#undecided;
     if (oldest !== undefined) {
@@ -160,15 +160,15 @@ export class SharedPort {
 }
 
 /**
- * The host for `listen`, which binds a single address. Some systems prefer the IPv6 address of `localhost`, where clients of
- * 127.0.0.1 would find no server.
+ * Returns the `host` option for `listen`. `localhost` is mapped to 127.0.0.1, because `listen` binds only one address and some systems
+ * would pick `::1`, which IPv4 clients cannot reach.
  */
 export function hostToBind(host: string): { readonly host?: string } {
   if (host === '') return {};
   return { host: host === 'localhost' ? '127.0.0.1' : host };
 }
 
-/** The protocol of a connection that starts with these bytes; `undecided` while a protocol needs more of them. */
+/** The protocol of a connection that starts with these bytes; `undecided` if a protocol needs more bytes to decide. */
 function protocolOf(
   protocols: readonly PortProtocol[],
   firstBytes: Uint8Array,
@@ -182,10 +182,10 @@ function protocolOf(
 }
 
 /**
- * HTTP as one of the protocols. It claims every connection, so it comes last.
+ * Wraps an HTTP server as a `PortProtocol`. It claims every connection, so it must be last in the list.
  *
- * `server` must not listen itself; `listening` is emitted here to start its timeout checks for slow requests. The caller closes the
- * server.
+ * `server` must not be listening on a port of its own. This function emits `listening` on it, which starts Node's timeout checks for slow
+ * requests. The caller is responsible for closing the server.
  */
 export function httpProtocol(
   server: HttpServer,
@@ -201,10 +201,10 @@ export function httpProtocol(
 const systemsReusingPorts: readonly NodeJS.Platform[] = ['linux', 'freebsd', 'aix', 'sunos'];
 
 /**
- * Whether several processes may listen on one port (`SO_REUSEPORT`, Linux 3.9): the kernel gives each
- * its own queue, and picks one by a hash of the connection's addresses.
+ * Whether several processes can share one listening port with `SO_REUSEPORT` (Linux 3.9, Node 22.12). The kernel gives each process its own
+ * accept queue, and assigns connections by a hash of their addresses.
  *
- * macOS and Windows have similar options, but give all connections to one of the processes. Node supports it since 22.12.
+ * macOS and Windows have similar options, but they give all connections to a single process.
  */
 export function canReusePort(platform: NodeJS.Platform, nodeVersion: string): boolean {
   const [major = 0, minor = 0] = nodeVersion.split('.').map(Number);

@@ -1,5 +1,6 @@
 /**
- * Formats the key prefixes that keep siblings as a short text, which two nodes compare in their handshake.
+ * Formats the `siblings` setting as a short string that two nodes compare in their handshake. The setting lists the key prefixes for which
+ * concurrent writes are kept as siblings.
  *
  * If one node kept all siblings of a key and another kept only the latest version, the replicas would never converge.
  */
@@ -7,16 +8,22 @@
 import { crc32 } from '../../core/crc32.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 
-/** The handshake's hello must fit one text of this size beside the longest names, and its refusal message must fit two. */
+/**
+ * Maximum size of the string. A hello message must fit one such string plus the longest node and cluster names, and a refusal message must
+ * fit two such strings.
+ */
 const textBytesMax = 150;
 const shownBytesMax = 120;
 
-/** Placeholder for a list that is stored in the cluster record, where it overrides the nodes files. */
+/**
+ * Sent instead of the prefix list when the setting is stored in the cluster-wide configuration, which overrides each node's configuration
+ * file.
+ */
 export const agreedSiblings = '*';
 
 /**
- * The text is equal for equal lists in any order, and empty for an empty list. A long text is truncated, and ends with a checksum of the
- * whole list.
+ * Formats a prefix list. The result does not depend on the order of the list, and is empty for an empty list. A long result is truncated,
+ * and ends with a checksum of the whole list.
  */
 export function describeSiblings(prefixes: readonly SiblingPrefix[] = []): string {
   const text = prefixes
@@ -25,7 +32,7 @@ export function describeSiblings(prefixes: readonly SiblingPrefix[] = []): strin
     .join(', ');
   const bytes = new TextEncoder().encode(text);
   if (bytes.length <= textBytesMax) return text;
-  // An incomplete character at the end is left out.
+  // `stream: true` drops a multi-byte character that was split by the truncation.
   const shown = new TextDecoder().decode(bytes.subarray(0, shownBytesMax), { stream: true });
   return `${shown}... (checksum ${crc32(bytes).toString(16)})`;
 }

@@ -1,11 +1,12 @@
-/** Describes a socket error for a log line and the operator. */
+/** Formats socket errors for operator-facing log messages. */
 
 import { isError } from '../../core/errors.ts';
 import { errnoOf } from '../disk/disk-error.ts';
 import { describeTlsError } from '../tls/tls-error.ts';
 
 /**
- * For example `connect ECONNREFUSED 127.0.0.1:9002`. If a host name has several addresses, the errors for all of them are listed.
+ * Describes a socket error, for example `connect ECONNREFUSED 127.0.0.1:9002`. If a host name resolves to several addresses, lists the
+ * error for each.
  */
 export function describeSocketError(error: Error): string {
   if (error instanceof AggregateError) {

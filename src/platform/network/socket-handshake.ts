@@ -1,8 +1,8 @@
 /**
- * Runs one handshake over a socket, within a time limit.
+ * Runs one handshake over a socket, with a timeout.
  *
- * The handshake owns the socket until the outcome is known. The caller then gets an open connection, with any bytes that came
- * after the handshake. Other connections are closed here, after the refusal has had time to arrive.
+ * The handshake owns the socket until the outcome is known. On success, the caller receives the open socket and any bytes that arrived
+ * after the handshake. On a refusal, the socket is closed gracefully, so that the refusal reaches the peer.
  */
 
 import type { Socket } from 'node:net';
@@ -14,22 +14,22 @@ import { describeSocketError } from './socket-error.ts';
 
 export type HandshakeEnd =
   | HandshakeOutcome
-  /** The connection failed or broke, or the other end took too long. */
+  /** The connection could not be established, was lost, or timed out. */
   | { readonly kind: 'broken'; readonly reason: string };
 
 export interface SocketHandshakeOptions {
   readonly channel: PeerChannel;
   readonly context: Omit<HandshakeContext, 'judgeChannel'>;
   readonly clock: Clock;
-  /** Time for connecting and the whole handshake. */
+  /** Timeout for connecting and completing the handshake. */
   readonly timeoutMs: number;
-  /** Called once, unless the handshake is aborted. For `open` the caller owns the socket from now on. */
+  /** Called once with the outcome, unless the handshake is aborted. If the outcome is `open`, the caller takes ownership of the socket. */
   readonly onEnd: (end: HandshakeEnd) => void;
-  /** Called once, last: the socket has been handed over or closed. */
+  /** Called once, after the socket has been handed over or closed. No callback follows it. */
   readonly onReleased: () => void;
 }
 
-/** One running handshake. It starts at once. */
+/** A handshake in progress. The constructor starts it. */
 export class SocketHandshake {
   readonly #options: SocketHandshakeOptions;
   readonly #socket: Socket;
@@ -50,15 +50,15 @@ export class SocketHandshake {
     else socket.once(readyEvent, () => this.#handshake.start());
   }
 
-  /** Closes the connection without a message to the other end or to `onEnd`. */
+  /** Closes the connection without notifying the other end or calling `onEnd`. */
   abort(): void {
     this.#hasEnded = true;
     this.#socket.destroy();
   }
 
   readonly #onData = (chunk: Uint8Array): void => {
-    // After a refusal, the remaining bytes are read and discarded. Unread bytes would turn the close into a reset, which may
-    // overtake the refusal.
+    // After a refusal, keep reading and discard the bytes. Closing a socket with unread bytes sends a TCP reset, which could stop the peer
+    // from reading the refusal.
     if (this.#hasEnded) return;
     this.#proceed(this.#handshake.push(chunk));
   };
@@ -66,7 +66,8 @@ export class SocketHandshake {
   #proceed(outcome: ReturnType<Handshake['push']>): void {
     if (outcome === undefined) return;
     if (outcome.kind === 'remembering') {
-      // The other end must now wait for a reply. Any bytes that it sends meanwhile stay in the kernel's buffer.
+      // Stop reading while the peer's incarnation is persisted. The peer should be waiting for a reply, and anything that it sends stays in
+      // the kernel's buffer.
       this.#socket.pause();
       void outcome.done.then(() => {
         if (this.#hasEnded) return;
@@ -94,7 +95,7 @@ export class SocketHandshake {
     this.#socket.destroy();
     this.#end({
       kind: 'broken',
-      reason: `the handshake was not complete within ${this.#options.timeoutMs} ms`,
+      reason: `the handshake did not complete within ${this.#options.timeoutMs} ms`,
     });
   };
 

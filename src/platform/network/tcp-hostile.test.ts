@@ -238,10 +238,10 @@ test('an exception in the frame handler closes the connection and does not crash
     const peer = await RawPeer.join(node.port, helloOf(n1));
     await peer.write(Buffer.concat([lengthPrefix(1), Uint8Array.of(66), lengthPrefix(1), Uint8Array.of(67)]));
     await peer.closed;
-    await node.observer.untilLogged('peer.disconnected', /handling its frame failed: a bug/);
+    await node.observer.untilLogged('peer.disconnected', /failed to handle a frame from the peer: a bug/);
     assert.match(
       node.observer.messages('peer.handler-failed').join(),
-      /n1: handling its frame failed: a bug/,
+      /n1: failed to handle a frame from the peer: a bug/,
     );
     assert.equal(handler.frames(n1).length, 1, 'the frame behind it was not delivered');
   });

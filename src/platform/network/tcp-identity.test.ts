@@ -101,7 +101,7 @@ test('a node that is unknown, or has our own id, is told so', () =>
       assert.equal(answer.refusal.code, code);
       await peer.closed;
     }
-    assert.match(node.observer.messages('peer.refused')[0] ?? '', /^UNKNOWN_NODE: n2 knows no node n0/);
+    assert.match(node.observer.messages('peer.refused')[0] ?? '', /^UNKNOWN_NODE: n2 does not know node n0/);
   }));
 
 test('unknown nodes that connect repeatedly under many names fill neither the log nor the memory', () =>
@@ -229,7 +229,7 @@ test('a node that its peers no longer dial asks them, and learns of its removal'
     const handler = new RecordingHandler();
     await first.transport.start(new RecordingHandler());
     await second.transport.start(handler);
-    await second.observer.untilLogged('peer.refused-us', /^UNKNOWN_NODE: n1 knows no node n2/);
+    await second.observer.untilLogged('peer.refused-us', /^UNKNOWN_NODE: n1 does not know node n2/);
     assert.equal(handler.unknownTo[0], 'n1 2');
     // A peer that simply has not dialled yet does not accept a connection in the wrong direction.
     first.transport.setPeers([{ id: n2, address: `127.0.0.1:${second.port}` }], { version: 3, level: 1 });
@@ -263,7 +263,7 @@ test('a new member is dialled, and a removed member is disconnected', () =>
     assert.deepEqual([first.transport.isConnected(n2), first.transport.isConnected(third.id)], [true, false]);
     const stranger = await RawPeer.connect(first.port);
     await stranger.write(Buffer.concat([encodePreface(), encodeHello(helloOf(third.id))]));
-    await first.observer.untilLogged('peer.refused', /n1 knows no node n3/);
+    await first.observer.untilLogged('peer.refused', /n1 does not know node n3/);
     first.transport.setPeers([placeOf(second), placeOf(third)], { version: 3, level: 1 });
     await handler.untilCount('connected', 3);
   }));

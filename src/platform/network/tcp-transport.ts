@@ -1,9 +1,9 @@
 /**
  * The real transport: persistent TCP connections, one per pair of nodes.
  *
- * The node with the smaller id dials, so each pair has a single connection. A peer connects again only after it has given up its old
- * connection or restarted, so a new connection replaces the old one. Past incarnations are refused. Frames queued within one event-loop
- * tick are sent at its end, in one write per peer.
+ * The node with the smaller id dials, so each pair has a single connection. A peer reconnects only after it has abandoned its old
+ * connection or restarted, so a new connection replaces the old one. Connections from earlier incarnations of a peer are refused. Frames
+ * queued within one event loop tick are sent at the end of the tick, in one write per peer.
  */
 
 import type { Socket } from 'node:net';
@@ -57,20 +57,21 @@ import type { PortProtocol } from './port-sharing.ts';
 
 export interface TcpTransportOptions {
   readonly self: Introduction;
-  /** Decides which incarnations of peers may connect. By default it knows the incarnations seen since this transport started. */
+  /** Decides which incarnations of peers may connect. The default remembers only the incarnations seen since this transport started. */
   readonly admission?: Admission;
   readonly clusterName: string;
   /**
-   * Epoch and fingerprint of the placement table with which the cluster was founded, unsigned 32-bit integers. They
-   * must be equal on all nodes.
+   * The epoch and fingerprint of the cluster's initial placement table, as unsigned 32-bit integers. They must be the same on all nodes.
    */
   readonly epoch: number;
   readonly fingerprint: number;
-  /** The keys that keep siblings, see `siblings-setting.ts`; none by default. They must be equal on all nodes too. */
+  /**
+   * The key prefixes that keep concurrent versions as siblings (see `siblings-setting.ts`); none by default. Must be the same on all nodes.
+   */
   readonly siblings?: string;
-  /** The versions of the protocol that this node speaks; by default, the versions of this release at that compatibility level. */
+  /** Returns the protocol versions that this node supports at a given cluster compatibility level; `spokenAt` by default. */
   readonly speaks?: (level: number) => SpokenVersions;
-  /** The other members, and the cluster record that names them. */
+  /** The other nodes. `record` is the cluster record (the cluster's agreed configuration) that lists them. */
   readonly peers: readonly PeerAddress[];
   readonly record: PeersRecord;
   /** Encrypts connections and checks the certificates of peers; undefined for plain connections. */
@@ -78,8 +79,8 @@ export interface TcpTransportOptions {
   /** Maximum frame length: the largest value plus `limits.frameOverheadBytes`. */
   readonly frameBytesMax: number;
   /**
-   * Maximum frame length for peers that support a compatibility level above 1. Such peers accept a large cluster record (the
-   * cluster's configuration) even if the limit for values is small. `frameBytesMax` by default.
+   * Maximum frame length for peers that support a compatibility level above 1; `frameBytesMax` by default. It lets such peers exchange a
+   * large cluster record even if the value size limit is small.
    */
   readonly laterFrameBytesMax?: number;
   readonly clock: Clock;
@@ -91,27 +92,30 @@ export interface TcpTransportOptions {
   readonly handshakeTimeoutMs?: number;
   /** `networkLimits.knockEveryMs` by default. */
   readonly knockEveryMs?: number;
-  /** Silence after which a connection is replaced; undefined for no limit. Keep it far above the interval of heartbeats. */
+  /**
+   * A connection is closed and re-established after this long without incoming data; undefined for no limit. Keep it far above the
+   * heartbeat interval.
+   */
   readonly silentMsMax?: number;
 }
 
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
   readonly #own: Hello;
-  /** The other members, by their ids. */
+  /** The other nodes, by id. */
   #peers: ReadonlyMap<NodeId, PeerAddress>;
   #record: PeersRecord;
   /** A dialler for each peer that this node dials. */
   readonly #dialers = new Map<NodeId, PeerDialer>();
   readonly #connections = new Map<NodeId, PeerConnection>();
   readonly #admission: Admission;
-  /** Handshakes with peers that dial this node. */
+  /** Handshakes in progress, oldest first, except those run by `#dialers`. */
   readonly #accepted = new Set<SocketHandshake>();
   #cancelKnocking: CancelTimer = () => undefined;
   readonly #answers = new AddressAnswers();
   readonly #logThrottle = new LogThrottle();
   #queued: PeerConnection[] = [];
-  /** Set while `flushAfter` runs, which flushes the queued frames itself. */
+  /** True while `flushAfter` is running. `send` then need not schedule a flush. */
   #isInFlushAfter = false;
   #handler: TransportHandler | undefined;
   #isStopping = false;
@@ -126,7 +130,7 @@ export class TcpTransport implements Transport {
     this.#record = options.record;
   }
 
-  /** The protocols of peer connections on a shared port. */
+  /** The protocol handlers that accept peer connections on a shared port. */
   get protocols(): readonly PortProtocol[] {
     const { tls } = this.#options;
     const plain: PortProtocol = {
@@ -171,15 +175,16 @@ export class TcpTransport implements Transport {
     // Disconnect nodes that were admitted without being listed in the cluster record. If it lists them now, they reconnect as regular
     // peers.
     for (const id of this.#connections.keys())
-      if (!before.has(id)) this.disconnect(id, 'the nodes have changed');
+      if (!before.has(id)) this.disconnect(id, 'the cluster membership has changed');
     const { oldest } = this.#speaks;
     for (const { peer, version } of this.#connections.values()) {
-      if (version < oldest) this.disconnect(peer.id, 'it runs an earlier version than the cluster allows');
+      if (version < oldest)
+        this.disconnect(peer.id, 'its version is too old for the compatibility level of the cluster');
     }
     if (this.#handler !== undefined) for (const peer of this.#peers.values()) this.#dial(peer);
   }
 
-  /** Begins to dial a peer, unless the peer dials this node, or is dialled already. */
+  /** Starts dialling a peer, unless the peer is the one that dials or it already has a dialler. */
   #dial(peer: PeerAddress): void {
     if (!dials(this.#options.self.id, peer.id) || this.#dialers.has(peer.id)) return;
     const dialer = this.#dialerOf(peer);
@@ -188,8 +193,9 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Periodically dials ("knocks at") each disconnected peer that should dial this node. These connections are always refused. But the
-   * members no longer dial a node that they have removed, so the refusal is its only way to learn of the removal.
+   * Periodically probes ("knocks at") each disconnected peer that should be dialling this node. The peer always refuses such a connection,
+   * but the refusal shows whether this node is still a member. A removed node has no other way to find out, since the members stop dialling
+   * it.
    */
   #knockLater(): void {
     const { clock, knockEveryMs = networkLimits.knockEveryMs } = this.#options;
@@ -201,7 +207,10 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** Adopting a cluster id needs handshakes in both directions, so the end that normally accepts dials too. True if it dialled. */
+  /**
+   * Dials a member that normally dials this node, because adopting a cluster id requires handshakes in both directions. Returns true if it
+   * dialled.
+   */
   #knockForClusterId(id: NodeId): boolean {
     const peer = this.#peers.get(id);
     if (peer === undefined || peer.founding !== undefined || !dials(id, this.#options.self.id)) return false;
@@ -214,14 +223,15 @@ export class TcpTransport implements Transport {
     this.#shakeHands(channel, this.#contextFor(peer.id), (end) => {
       this.#onAnswer(peer.id, end);
       const isTold = end.kind === 'refused-by-peer' && end.refusal.code === 'UNKNOWN_NODE';
-      // A peer that doesn't know this node yet can't dial it.
+      // Report `UNKNOWN_NODE` refusals, because a peer that doesn't know this node will not dial it. Other failures of a probe are
+      // expected.
       if (isTold || end.kind === 'open') this.#onHandshakeEnd(end, channel.socket, { dialled: peer.id });
     });
   }
 
   /**
-   * compat(level 4): sends the refusal to an outdated peer on a separate connection. Such a release mistakes a hello with a cluster
-   * id for a hello of another cluster, and would otherwise log the wrong reason.
+   * compat(level 4): sends the version refusal to an outdated peer on a separate connection. Old releases misread a hello with a cluster id
+   * as coming from another cluster, and would otherwise log the wrong reason.
    */
   #tellOutdated(id: NodeId, refusal: HandshakeRefusal): void {
     const peer = this.#peers.get(id);
@@ -276,7 +286,7 @@ export class TcpTransport implements Transport {
     return this.#connections.get(peer)?.isEncrypted === true;
   }
 
-  /** Closes the connection to a peer at once. It is then re-established as after any other loss. */
+  /** Closes the connection to a peer immediately. The normal reconnect logic then applies. */
   disconnect(peer: NodeId, reason: string): void {
     this.#connections.get(peer)?.destroy(reason);
   }
@@ -286,7 +296,7 @@ export class TcpTransport implements Transport {
     return this.#stopped;
   }
 
-  /** Takes over an unread connection that a peer has made. */
+  /** Takes ownership of an inbound connection and starts its handshake. */
   #accept(channel: PeerChannel): void {
     const { socket } = channel;
     if (this.#handler === undefined) {
@@ -303,7 +313,7 @@ export class TcpTransport implements Transport {
     );
   }
 
-  /** Runs a handshake for a connection that a peer dialled, or should have dialled. */
+  /** Runs the handshake of an inbound connection or of a one-off outbound connection, such as a probe. */
   #shakeHands(
     channel: PeerChannel,
     context: Omit<HandshakeContext, 'judgeChannel'>,
@@ -357,7 +367,7 @@ export class TcpTransport implements Transport {
   #contextFor(dialled: NodeId | undefined): Omit<HandshakeContext, 'judgeChannel'> {
     const hello = (): Hello => this.#hello;
     return {
-      // Each handshake reads the current values.
+      // Use getters and functions, so that each handshake sees the current values.
       get own() {
         return hello();
       },
@@ -378,13 +388,16 @@ export class TcpTransport implements Transport {
     };
   }
 
-  /** A handshake that this node dialled has finished, and may have shown the cluster id of a member. */
+  /** Processes the result of an outbound handshake, which may reveal a member's cluster id. */
   #onAnswer(id: NodeId, end: HandshakeEnd): void {
     if (this.#peers.get(id)?.founding === undefined) this.#answers.note(id, end);
     if (end.kind === 'refused-by-peer') this.#consider(id, end.refusal.offer, 'outbound');
   }
 
-  /** Lets this node adopt the cluster id of a member. Nodes of other regions have other ids. */
+  /**
+   * Passes a member's cluster id to the admission logic, which may adopt it. Ignores nodes of other regions, since each region has its own
+   * cluster id.
+   */
   #consider(id: NodeId, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
     const peer = this.#peers.get(id);
     if (offer === undefined || peer === undefined || peer.founding !== undefined) return;
@@ -393,7 +406,10 @@ export class TcpTransport implements Transport {
       this.disconnect(connected, 'this node has adopted a cluster id');
   }
 
-  /** `address` is the other end's address, if this end did not dial. */
+  /**
+   * Handles the outcome of a handshake. `dialled` is set for an outbound connection, and `address` (the remote address) for an inbound
+   * connection.
+   */
   #onHandshakeEnd(
     end: HandshakeEnd,
     socket: Socket,
@@ -404,7 +420,7 @@ export class TcpTransport implements Transport {
       case 'open':
         return this.#open(end, socket);
       case 'refused': {
-        // The peer only dialled to check whether it has been removed (`#knockLater`). It has not, and this node will dial it.
+        // The peer dialled only to check whether it has been removed (`#knockLater`). It is still a member, so this node will dial it.
         if (end.refusal.code === 'WRONG_DIRECTION') {
           this.#options.observer.count('peers.asking');
           return undefined;
@@ -414,13 +430,13 @@ export class TcpTransport implements Transport {
           this.#knockForClusterId(end.peer.id);
         if (end.refusal.code === 'VERSION_UNSUPPORTED' && dialled !== undefined)
           this.#tellOutdated(dialled, end.refusal);
-        // An untrusted node may claim any id, but its address is harder to change.
+        // Throttle the log by address for unknown nodes, since an untrusted node can vary its id more easily than its address.
         const who = end.peer !== undefined && this.#peers.has(end.peer.id) ? end.peer.id : source;
         this.#logOnce(who, 'warn', 'peer.refused', `${end.refusal.code}: ${end.refusal.message}`);
         return undefined;
       }
       case 'refused-by-peer':
-        // The refusing node is the node named in its hello or, without a hello, the node that was dialled.
+        // Identify the refusing node by its hello or, if it sent none, by the id that was dialled.
         this.#tellRefusal(end.peer?.id ?? dialled, end.refusal);
         this.#logOnce(source, 'warn', 'peer.refused-us', `${end.refusal.code}: ${end.refusal.message}`);
         return undefined;
@@ -434,14 +450,14 @@ export class TcpTransport implements Transport {
     { peer: introduction, version, rest }: Extract<HandshakeEnd, { kind: 'open' }>,
     socket: Socket,
   ): PeerConnection | undefined {
-    // Another process of the peer may have connected during this handshake, or the compatibility level may have risen.
+    // Check again: another incarnation of the peer may have connected during this handshake, or the compatibility level may have risen.
     if (this.#admission.judge(introduction, () => false) !== undefined || version < this.#speaks.oldest) {
       socket.destroy();
       return undefined;
     }
     const { id, incarnation, life, founding } = introduction;
     const peer: PeerIdentity = { id, incarnation, life, ...(founding === undefined ? {} : { founding }) };
-    this.#connections.get(peer.id)?.destroy('the peer made a new connection');
+    this.#connections.get(peer.id)?.destroy('the peer opened a new connection');
     const { silentMsMax, frameBytesMax, laterFrameBytesMax = frameBytesMax } = this.#options;
     const connection = new PeerConnection({
       socket,
@@ -470,7 +486,7 @@ export class TcpTransport implements Transport {
     if (by === undefined) return;
     const founding = this.#peers.get(by)?.founding;
     const region = this.#record.regions?.others.find((other) => other.founding === founding);
-    // Refusals can stop this node, so refusals from another cluster are only logged.
+    // Acting on a refusal can shut this node down, so refusals from another cluster are only logged.
     if (!isExpectedCluster(offer?.clusterId, { own: this.#admission.cluster?.id, region })) return;
     if (code === 'UNKNOWN_NODE' && recordVersion !== undefined) this.#handler?.onUnknown(by, recordVersion);
     if (known === undefined) return;

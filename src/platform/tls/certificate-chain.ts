@@ -1,25 +1,25 @@
 /**
- * Follows the signatures from a certificate up to a root, a self-signed certificate authority (CA).
+ * Builds the chain of trust from a certificate to a root, a self-signed certificate authority (CA).
  *
- * A TLS peer trusts a certificate while all certificates of at least one such chain are valid. During a CA rotation there are several
- * chains, and the chain that expires last is used.
+ * A TLS peer trusts a certificate as long as it has at least one chain in which every certificate is valid. During a CA rotation there are
+ * several chains, and the one that expires last is used.
  */
 
 import type { X509Certificate } from 'node:crypto';
 
 export interface CertificateChain {
-  /** From the certificate itself to the last authority that was found. */
+  /** The chain, from the leaf certificate up to the last issuer found. */
   readonly certificates: readonly X509Certificate[];
-  /**
-   * Whether the last certificate is a root among the trusted authorities. A chain is trusted only with its
-   * root.
-   */
+  /** Whether the chain ends at a trusted root CA. Otherwise the chain is not trusted. */
   readonly endsAtRoot: boolean;
-  /** Wall time at which the first of the certificates expires. */
+  /** The earliest expiry time of any certificate in the chain (wall-clock ms). */
   readonly expiresMs: number;
 }
 
-/** The best chain from a certificate, through the certificates `between` it and the trusted `authorities`. */
+/**
+ * Builds the best chain for a certificate from the intermediate certificates `between` and the trusted `authorities`. Prefers a chain that
+ * ends at a root, and then the chain that expires last.
+ */
 export function chainOf(
   certificate: X509Certificate,
   between: readonly X509Certificate[],
@@ -29,7 +29,7 @@ export function chainOf(
   if (authorities.includes(certificate) && signs(certificate, certificate)) {
     return { certificates: [certificate], endsAtRoot: true, expiresMs };
   }
-  // Authorities that signed each other would otherwise make an endless chain.
+  // Exclude this certificate from the recursion, since cross-signed CAs would otherwise form a cycle.
   const others = (list: readonly X509Certificate[]): X509Certificate[] =>
     list.filter((each) => each !== certificate);
   const [above, trusted] = [others(between), others(authorities)];
@@ -47,7 +47,7 @@ export function chainOf(
   };
 }
 
-/** Wall milliseconds at which a certificate expires. */
+/** A certificate's expiry time (wall-clock ms). */
 export function expiryOf(certificate: X509Certificate): number {
   return Date.parse(certificate.validTo);
 }

@@ -1,8 +1,8 @@
 /**
- * TLS for clients, on the port that they share with peers and with clients without TLS.
+ * TLS for client connections, on a port that is shared with peers and plaintext clients.
  *
- * The first byte identifies TLS, and the server name (SNI) in the ClientHello identifies peers. Client connections are decrypted here.
- * Their protocol is then detected as on a plain connection.
+ * The first byte identifies a connection as TLS, and the server name (SNI) in the ClientHello distinguishes peers from clients. Client
+ * connections are decrypted here. Their protocol is then detected in the same way as on a plaintext connection.
  */
 
 import type { Socket } from 'node:net';
@@ -18,7 +18,7 @@ import { describeCertificateError } from './tls-error.ts';
 
 export interface ClientTlsOptions {
   readonly credentials: TlsCredentials;
-  /** Whether clients must show a certificate that an authority of the `ca` file has signed. */
+  /** Whether clients must present a certificate signed by a CA in the `ca` file. */
   readonly asksForCertificates: boolean;
   readonly clock: Clock;
   readonly observer: Observer;
@@ -32,14 +32,14 @@ export class ClientTls {
     this.#options = options;
   }
 
-  /** Wall time at which clients begin to refuse the certificate. */
+  /** When the server certificate's chain expires (wall-clock ms). Clients reject it after this time. */
   get certificateExpiresMs(): number {
     return this.#options.credentials.current().expiresMs;
   }
 
   /**
-   * The protocol of clients that speak TLS on a port. `onSecure` takes over their decrypted connections, and
-   * `onRefused` the connections of clients without the required certificate, to tell them the reason.
+   * Returns the shared-port handler for TLS clients. `onSecure` takes ownership of each decrypted connection. If a client lacks a required
+   * valid certificate, `onRefused` receives the connection instead, so that it can send the client the reason.
    */
   protocolFor(
     onSecure: (socket: TLSSocket) => void,
@@ -49,12 +49,12 @@ export class ClientTls {
     const handshakes = new TlsAcceptor({
       credentials,
       clock,
-      // Node itself would close a refused connection without telling either end.
+      // With `rejectUnauthorized`, Node would close the connection without reporting the reason to either end.
       asking: { requestCert: asksForCertificates, rejectUnauthorized: false },
       onSecure: (socket) => {
         const reason = asksForCertificates ? certificateProblem(socket) : undefined;
         if (reason === undefined) return onSecure(socket);
-        this.#onFailed(socket.remoteAddress ?? 'a closed connection', reason);
+        this.#onFailed(socket.remoteAddress ?? 'an unknown address', reason);
         onRefused(socket, reason);
       },
       onFailed: (address, reason) => this.#onFailed(address, reason),
@@ -74,7 +74,10 @@ export class ClientTls {
   }
 }
 
-/** The reason to refuse a client. For a resumed session, the certificate was presented when the session was created. */
+/**
+ * Returns the reason to refuse a client's certificate; undefined if it is valid. A resumed session uses the certificate that was presented
+ * when the session was created.
+ */
 function certificateProblem(socket: TLSSocket): string | undefined {
   if (socket.getPeerX509Certificate() === undefined) return 'the client presented no certificate';
   if (socket.authorized) return undefined;

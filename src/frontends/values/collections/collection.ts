@@ -1,6 +1,6 @@
 /**
  * The interface of all collections. A small collection is loaded whole. A large collection is stored as trees of small pages
- * (core/pages/page-tree.ts), and only the needed pages are read. Commands see no difference.
+ * (core/pages/page-tree.ts), and only the needed pages are read. Commands use both forms through the same interface.
  *
  * To add a kind of collection, write a class in this folder and register it in collection-codec.ts.
  */
@@ -21,27 +21,27 @@ export interface AnyCollection {
 
 export interface OnePiece {
   readonly text: BinaryText;
-  /** Numbers that follow the text. */
+  /** The scores of a sorted set, which are serialised after `text`. */
   readonly scores?: readonly number[];
-  /** The version of the format, if it is not the first. */
+  /** The format version; undefined for version 1. */
   readonly format?: number;
 }
 
-/** A field with its value and its expiry, a member and its score, or a member or item alone. */
+/** An element of a collection: a hash field with its value and expiry, a sorted set member with its score, a set member, or a list item. */
 export type Element = readonly [
   name: BinaryText,
   value?: BinaryText | number | undefined,
   expiresAtMs?: number,
 ];
 
-/** Elements with access by position. For a small collection this is an array. */
+/** A sequence of elements that can be accessed by index. For a small collection this is an array. */
 export interface Positioned<Value> {
   readonly length: number;
   at(position: number): Value | undefined;
   slice(start: number, end: number): readonly Value[];
 }
 
-/** A batch of elements, and the cursor at which the scan continues; 0 at the end. */
+/** One batch of a scan. `next` is the cursor for the next batch, or 0 if the scan is complete. */
 export interface ScanPart<Value> {
   readonly elements: readonly Value[];
   readonly next: number;

@@ -1,11 +1,11 @@
-/** A B+tree that maps names to values, while a command is changing it. Edits are collected, so that each page is rewritten once. */
+/** A mutable view of a B+tree that maps names to values. It buffers a command's edits, so that each page is rewritten only once. */
 
 import { noPages, PageTree, type KeyEdit } from '../../../core/pages/page-tree.ts';
 import type { Entry } from '../../../core/pages/page.ts';
 import { hashBytes, keyOfName } from '../../../core/pages/tree-keys.ts';
 import { bytesOf, textFrom, textOf, type BinaryText } from '../text-codec.ts';
 
-/** Positions from `start` up to, not including, `end`. */
+/** A range of positions, from `start` (inclusive) to `end` (exclusive). */
 export interface TreeRange {
   readonly start: number;
   readonly end: number;
@@ -14,7 +14,7 @@ export interface TreeRange {
 /** How a name is converted to its key in the tree. */
 interface Keys {
   readonly keyOf: (name: Uint8Array) => Uint8Array;
-  /** Where the name begins in its key. */
+  /** The byte offset of the name within its key. */
   readonly nameStart: number;
 }
 
@@ -22,7 +22,7 @@ const itself: Keys = { keyOf: (name) => name, nameStart: 0 };
 /** Keys begin with a hash of the name. This spreads elements over the tree, and lets a scan resume at any hash. */
 export const hashedNames: Keys = { keyOf: keyOfName, nameStart: hashBytes };
 
-/** The maximum number of cached lookups, unless one call of `prepare` looks up more names. */
+/** The maximum number of cached lookups. A single call to `prepare` may exceed it. */
 const knownMax = 1_024;
 /** The number of entries that an iteration reads at a time. */
 const walkEntries = 1_024;
@@ -31,9 +31,9 @@ export class EditedTree {
   #held: PageTree;
   readonly #keys: Keys;
   readonly #edits = new Map<BinaryText, KeyEdit>();
-  /** Whether every collected edit adds an entry. */
+  /** Whether all buffered edits are appends. */
   #onlyAppends = true;
-  /** Cached lookups by name, as they were before the pending edits. */
+  /** Cached lookup results by name. They do not reflect the buffered edits. */
   #known = new Map<BinaryText, KeyEdit>();
 
   constructor(tree = PageTree.of([], noPages), keys = itself) {
@@ -41,7 +41,7 @@ export class EditedTree {
     this.#keys = keys;
   }
 
-  /** The tree with all edits. */
+  /** Applies the buffered edits and returns the resulting tree. */
   get tree(): PageTree {
     if (this.#edits.size > 0) this.#replace(this.#held.edit([...this.#edits.values()]));
     return this.#held;
@@ -83,14 +83,14 @@ export class EditedTree {
     return found;
   }
 
-  /** Looks several names up, so that the pages of all are fetched together. */
+  /** Prefetches several names in one batch, so that their pages are fetched together. */
   prepare(names: readonly BinaryText[]): void {
     const keys = names.map((name) => this.#keys.keyOf(bytesOf(name)));
     const entries = this.#held.findEach(keys);
     this.#known = new Map(names.map((name, at) => [name, { key: keys[at] ?? noValue, entry: entries[at] }]));
   }
 
-  /** Returns the values of these names in order, up to a total of `bytesMax`, but always at least one value. */
+  /** Returns the values of `names` in order. Stops before their total size exceeds `bytesMax`, but always returns at least one value. */
   getEach(names: readonly BinaryText[], bytesMax: number): (BinaryText | undefined)[] {
     this.prepare(names);
     const entries = names.map((name) => this.#find(name).entry);
@@ -122,7 +122,7 @@ export class EditedTree {
     return this.#known.get(name)?.key ?? this.#keys.keyOf(bytesOf(name));
   }
 
-  /** The positions of the names from `from` up to, not including, `before`; by default up to the end. */
+  /** The position range of the names from `from` (inclusive) to `before` (exclusive). Without `before`, the range extends to the end. */
   between(from: BinaryText, before?: BinaryText): TreeRange {
     const { tree } = this;
     const start = tree.rankOf(bytesOf(from));
@@ -130,8 +130,8 @@ export class EditedTree {
   }
 
   /**
-   * Returns a range's names and values in order, up to a total of `bytesMax`, but always at least one entry. `ahead` says that the caller
-   * will continue reading after the range.
+   * Returns a range's names and values in order. Stops before the values exceed `bytesMax` in total, but always returns at least one entry.
+   * `ahead` is a read-ahead hint: the caller will continue reading past the range.
    */
   slice(
     { start, end }: TreeRange,
@@ -141,7 +141,7 @@ export class EditedTree {
     return this.pairsOf(bytesMax === Infinity ? all : all.slice(0, fittingIn(all, bytesMax)));
   }
 
-  /** The names and values of entries of this tree. */
+  /** Converts entries of this tree to name-value pairs. */
   pairsOf(entries: readonly Entry[]): (readonly [name: BinaryText, value: BinaryText])[] {
     const values = this.tree.valuesOf(entries);
     return entries.map((entry, index) => [this.nameOf(entry), textOf(values[index] ?? entry.key)]);
@@ -164,7 +164,7 @@ export function* entriesIn(tree: PageTree, start = 0, end = tree.length): Genera
     yield tree.slice(from, Math.min(from + walkEntries, end), from + walkEntries < end ? 'ahead' : undefined);
 }
 
-/** The number of leading entries whose values total at most `bytesMax`. The first entry always counts, however large it is. */
+/** The number of leading entries whose values total at most `bytesMax`. The first entry is always included, whatever its size. */
 function fittingIn(entries: readonly (Entry | undefined)[], bytesMax: number): number {
   let bytes = 0;
   const end = entries.findIndex((entry, index) => {

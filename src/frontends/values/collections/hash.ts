@@ -1,16 +1,18 @@
 /**
- * A hash: fields with their values. Fields may expire.
+ * A Redis hash, with optional per-field expiry.
  *
- * Field expiries are kept in a separate sorted set, so expired fields can be counted without reading them. Expired fields stay
- * stored until a write removes them, and `hideExpired` hides them. Without that call, as in exports, all fields are visible.
+ * Field expiries are kept in a separate sorted set, so expired fields can be counted without reading them. Expired fields stay stored until
+ * a write removes them, and `hideExpired` hides them. Exports do not call `hideExpired`, so they see all fields.
  *
- * Once every field has an expiry, the stored record is given the expiry of the last field, so that the store treats the hash like any other
- * expired key from then on. The expiry that a client set on the key itself is then saved inside the hash (`HashEnd`).
+ * If every field has an expiry, the stored record is set to expire with the last field. After that time, the store treats the hash like any
+ * other expired key. Since this overwrites any expiry that a client set on the key, the key's expiry is saved inside the hash (`HashEnd`).
  *
- *   small, format 2   expiry of the record · expiry of the key · for each field: field, value, expiry; 0 for none
- *   large             tree of the fields · two trees of the expiries · tree with the `HashEnd` as its one entry
+ * A hash with field expiries needs cluster compatibility level 5, and is stored as follows (an expiry of 0 means none):
  *
- * A hash without expiries has format 1, or one tree. Hashes with expiries need compatibility level 5.
+ *   small (format 2)   record expiry · key expiry · for each field: name, value, expiry
+ *   large              tree of fields · two trees for the sorted set of expiries · optional tree with `HashEnd` as its only entry
+ *
+ * A hash without field expiries uses format 1 if it is small, or a single tree if it is large.
  */
 
 import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
@@ -22,23 +24,26 @@ import { SortedSet } from './sorted-set.ts';
 
 type Field = readonly [name: BinaryText, value: BinaryText];
 
-/** Wall-clock times. `recordMs`: when the last field, and so the stored record, expires. `keyMs`: the key's own expiry, or 0. */
+/**
+ * The expiry times (wall-clock ms) of a hash in which every field expires. `recordMs` is the latest field expiry, at which the stored
+ * record expires too. `keyMs` is the expiry that a client set on the key, or 0.
+ */
 export interface HashEnd {
   readonly recordMs: number;
   readonly keyMs: number;
 }
 
-/** The format of a small hash with expiries. */
+/** The format version of a small hash with field expiries. */
 export const expiringFormat = 2;
 /** Each write to a large hash deletes up to this many expired fields, plus two more for each expiry that it sets. */
 const removedPerWrite = 16;
 
 export class Hash extends NamedCollection<BinaryText> {
   readonly kind = 'hash';
-  /** Set if the record expires with the last field. */
+  /** Defined only if the stored record expires together with the last field to expire. */
   end: HashEnd | undefined;
   #expiries: SortedSet | undefined;
-  /** Fields that expire up to this time are hidden. `#hidden` is their number; they come first in `#expiries`. */
+  /** Fields that expire at or before this time are hidden. `#hidden` counts them. They sort first in `#expiries`. */
   #hiddenUpToMs = 0;
   #hidden = 0;
   #expiriesSet = 0;
@@ -57,7 +62,7 @@ export class Hash extends NamedCollection<BinaryText> {
     return new Hash(fields);
   }
 
-  /** `read` for `expiringFormat`. */
+  /** Like `read`, but for a hash serialised in `expiringFormat`. */
   static readExpiring(reader: TextReader, count: number): Hash {
     const hash = new Hash();
     hash.end = readEnd(reader);
@@ -68,7 +73,7 @@ export class Hash extends NamedCollection<BinaryText> {
     return hash;
   }
 
-  /** The oldest field first. */
+  /** Serialises the fields in insertion order. */
   get inOnePiece(): OnePiece {
     if (!this.hasExpiries) {
       let text = '';
@@ -93,28 +98,28 @@ export class Hash extends NamedCollection<BinaryText> {
     return super.size - this.#hidden;
   }
 
-  /** Whether any field that is not hidden has an expiry. */
+  /** Whether any visible field has an expiry. */
   get hasExpiries(): boolean {
     return (this.#expiries?.size ?? 0) > this.#hidden;
   }
 
-  /** All expiries by their fields, in wall milliseconds. */
+  /** Maps each field that has an expiry to its expiry time (wall-clock ms). */
   get expiries(): ReadonlyMap<BinaryText, number> {
     return new Map(this.#expiries ?? []);
   }
 
-  /** When the next field expires; 0 if none does. */
+  /** The earliest expiry time of a visible field; 0 if no visible field has an expiry. */
   get nextExpiryMs(): number {
     return this.hasExpiries ? (this.#expiries?.elements.at(this.#hidden)?.[1] ?? 0) : 0;
   }
 
-  /** When the last field expires; 0 if some field never does. */
+  /** The latest field expiry time; 0 if any field has no expiry. */
   get lastExpiryMs(): number {
     const expiries = this.#expiries;
     return expiries?.size === super.size ? (expiries.elements.at(expiries.size - 1)?.[1] ?? 0) : 0;
   }
 
-  /** Hides the fields that expire up to a time. */
+  /** Hides the fields that expire at or before `upToMs`. */
   hideExpired(upToMs: number): this {
     const [from, to] = [
       { value: 0, isOpen: false },
@@ -125,7 +130,10 @@ export class Hash extends NamedCollection<BinaryText> {
     return this;
   }
 
-  /** Removes some hidden fields of a large hash before it is written. A small hash is always written without hidden fields. */
+  /**
+   * Deletes a limited number of hidden fields from a large hash before it is written. A small hash needs no cleanup, because its hidden
+   * fields are never serialised.
+   */
   removeSomeExpired(): void {
     if (this.isLong) this.#removeHidden(removedPerWrite + 2 * this.#expiriesSet);
     this.#expiriesSet = 0;
@@ -146,14 +154,14 @@ export class Hash extends NamedCollection<BinaryText> {
     return this.#hidden > 0 && (this.#expiries?.get(name) ?? Infinity) <= this.#hiddenUpToMs;
   }
 
-  /** The key's own expiry, given its record's expiry; 0 for none. */
+  /** Returns the expiry that a client set on the key, or 0 for none. `recordMs` is the stored record's expiry. */
   keyExpiryMs(recordMs: number): number {
     return this.end?.recordMs === recordMs ? this.end.keyMs : recordMs;
   }
 
   /**
-   * Sets `end`, given the key's own expiry `keyMs`, and returns the expiry that the stored record must get. For a part of a hash, pass the
-   * whole hash's `lastMs`.
+   * Updates `end` from `keyMs`, the expiry that a client set on the key. Returns the expiry to set on the stored record. If this object
+   * holds only part of a hash, pass the whole hash's `lastExpiryMs` as `lastMs`.
    */
   endWith(keyMs: number, lastMs = this.lastExpiryMs): number {
     this.end = lastMs !== 0 && (keyMs === 0 || lastMs < keyMs) ? { recordMs: lastMs, keyMs } : undefined;
@@ -165,7 +173,7 @@ export class Hash extends NamedCollection<BinaryText> {
     return this.#expiries?.get(name) ?? 0;
   }
 
-  /** Sets the expiry of an existing field; 0 for none. */
+  /** Sets the expiry of an existing field. 0 removes the expiry. */
   expireAt(name: BinaryText, expiresAtMs: number): this {
     if (this.#isHidden(name)) this.#hidden--;
     if (expiresAtMs === 0) this.#expiries?.delete(name);
@@ -196,7 +204,7 @@ export class Hash extends NamedCollection<BinaryText> {
     return super.set(name, value);
   }
 
-  /** Sets a field, and keeps its expiry unless that has passed. */
+  /** Sets a field and preserves its expiry, unless the field has already expired. */
   update(name: BinaryText, value: BinaryText): this {
     return this.#isHidden(name) ? this.set(name, value) : super.set(name, value);
   }
@@ -227,13 +235,13 @@ export class Hash extends NamedCollection<BinaryText> {
     for (const item of items) if (!hidden.has(nameOf(item))) yield item;
   }
 
-  /** Removes the hidden fields first, since they would occupy positions. */
+  /** The fields by index. Deletes the hidden fields first, since they would otherwise occupy indexes. */
   override get elements(): Positioned<Field> {
     this.#removeHidden(Infinity);
     return super.elements;
   }
 
-  /** A range of `elements` with their expiries, as `append` takes them. */
+  /** Returns a range of `elements` with their expiries, in the form that `append` accepts. */
   expiringElements(start: number, end: number): readonly Element[] {
     const fields = this.elements.slice(start, end);
     this.#expiries?.prepare(fields.map(([name]) => name));

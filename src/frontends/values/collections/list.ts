@@ -1,4 +1,4 @@
-/** A list: items by their positions. */
+/** A Redis list: a sequence of items, accessed by index. */
 
 import { noPages, PageTree } from '../../../core/pages/page-tree.ts';
 import type { Entry } from '../../../core/pages/page.ts';

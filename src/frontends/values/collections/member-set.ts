@@ -28,7 +28,7 @@ export class MemberSet extends NamedCollection<undefined> {
     return this.has(member) ? this : this.set(member, undefined);
   }
 
-  /** The oldest member first. */
+  /** Serialises the members in insertion order. */
   get inOnePiece(): OnePiece {
     let text = '';
     for (const member of this.keys()) text += withLength(member);

@@ -11,7 +11,7 @@ import { bytesOf, type BinaryText } from '../text-codec.ts';
 import type { AnyCollection, Element, OnePiece, Positioned, ScanPart } from './collection.ts';
 import { EditedTree, entriesIn, hashedNames } from './edited-tree.ts';
 
-/** How a tree keeps the value of an element. */
+/** Converts an element's value to and from the bytes stored in the tree. */
 export interface ValueBytes<Value> {
   readonly encode: (value: Value) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => Value;
@@ -22,12 +22,12 @@ type Named<Value> = readonly [name: BinaryText, value: Value];
 export abstract class NamedCollection<Value> implements AnyCollection, Iterable<Named<Value>> {
   abstract readonly kind: string;
   readonly #valueBytes: ValueBytes<Value>;
-  /** Undefined for a large collection. */
+  /** The elements of a small collection; undefined for a large collection. */
   readonly #short: Map<BinaryText, Value> | undefined;
   readonly #tree: EditedTree;
   #treeSize: number;
 
-  /** `content` belongs to the collection from now on. */
+  /** Takes ownership of `content`. */
   constructor(content: Map<BinaryText, Value> | readonly PageTree[], valueBytes: ValueBytes<Value>) {
     const isShort = content instanceof Map;
     this.#valueBytes = valueBytes;
@@ -80,7 +80,7 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
     return this;
   }
 
-  /** Sets elements, given in the form that `elements` of this kind returns. */
+  /** Adds or overwrites elements. They must be in the form that this collection's `elements` returns. */
   append(elements: readonly Element[]): this {
     const pairs = elements.map(([name, value]): Named<Value> => [name, value as Value]);
     this.prepare(

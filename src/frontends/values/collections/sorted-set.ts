@@ -1,6 +1,6 @@
 /**
- * A sorted set: members with scores, in the order of the scores, and for equal scores by the bytes of the
- * members. A large set has a second tree in that order.
+ * A Redis sorted set. Members are ordered by score, with ties broken by the members' bytes. A large set has two trees: one for lookups by
+ * member, and an index in score order.
  */
 
 import type { PageTree } from '../../../core/pages/page-tree.ts';
@@ -24,9 +24,9 @@ const noValue = new Uint8Array(0);
 
 export class SortedSet extends NamedCollection<number> {
   readonly kind = 'zset';
-  /** The second tree of a large set. Each key is a score and a member. */
+  /** The score index of a large set. Each key is a score followed by a member. */
   readonly #byScore: EditedTree;
-  /** The sorted members of a small set, kept until it changes. */
+  /** The cached sort order of a small set. Any change invalidates it. */
   #inOrder: readonly ScoredMember[] | undefined;
 
   constructor(content: Map<BinaryText, number> | readonly PageTree[] = new Map()) {
@@ -57,7 +57,7 @@ export class SortedSet extends NamedCollection<number> {
     return { text, scores: members.map(([, score]) => score) };
   }
 
-  /** Fetches the pages of these members in both trees, for their current scores and for the new ones. */
+  /** Prefetches the members' pages in both trees. In the score index, this covers both their current scores and the new `scores`. */
   override prepare(members: readonly BinaryText[], scores: readonly number[] = []): void {
     if (!this.isLong) return;
     super.prepare(members);
@@ -87,7 +87,7 @@ export class SortedSet extends NamedCollection<number> {
     if (score !== undefined) this.#byScore.delete(placeOf(member, score));
   }
 
-  /** The members in their order. */
+  /** The members in score order. */
   override get elements(): Positioned<ScoredMember> {
     if (!this.isLong) return (this.#inOrder ??= [...super[Symbol.iterator]()].sort(compareScored));
     const { tree } = this.#byScore;
@@ -106,7 +106,7 @@ export class SortedSet extends NamedCollection<number> {
     for (const entries of entriesIn(this.#byScore.tree)) yield* entries.map(scoredIn);
   }
 
-  /** The position of a member with this score. */
+  /** The rank of `member`, given its score. */
   rankOf(member: BinaryText, score: number): number {
     if (this.isLong) return this.#byScore.tree.rankOf(keyOfScore(score, bytesOf(member)));
     return this.#firstWhere((scored) => compareScored(scored, [member, score]) >= 0);
@@ -117,15 +117,15 @@ export class SortedSet extends NamedCollection<number> {
     return { start, end: Math.max(start, this.#behind(max.value, !max.isOpen)) };
   }
 
-  /** The position before all members with a score, or after them if `isBehind`. */
+  /** The rank at which the members with `score` begin or, if `isBehind`, the rank just past them. */
   #behind(score: number, isBehind: boolean): number {
     if (this.isLong) return this.#byScore.tree.rankOf(isBehind ? behindScore(score) : keyOfScore(score));
     return this.#firstWhere(([, other]) => (isBehind ? other > score : other >= score));
   }
 
   /**
-   * The positions between two members. As in Redis, all scores must be equal, since only then are members in
-   * the order of their names.
+   * The rank range of the members that lie lexicographically between `min` and `max`. As in Redis, all scores must be equal, since only
+   * then are members sorted by name.
    */
   betweenMembers(min: RangeEnd<BinaryText>, max: RangeEnd<BinaryText>): TreeRange {
     const start = this.#firstWhere(([member]) => (min.isOpen ? member > min.value : member >= min.value));
@@ -133,7 +133,7 @@ export class SortedSet extends NamedCollection<number> {
     return { start, end: Math.max(start, end) };
   }
 
-  /** The position of the first member that passes the test; all later ones must pass it too. */
+  /** Binary search for the rank of the first member that satisfies `isSo`. All later members must satisfy it too. */
   #firstWhere(isSo: (member: ScoredMember) => boolean): number {
     const { elements } = this;
     let [low, high] = [0, elements.length];

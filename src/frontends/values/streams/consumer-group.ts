@@ -2,10 +2,10 @@
  * A consumer group of a stream: its last delivered id, and its pending entries, which were delivered to a consumer but not yet
  * acknowledged.
  *
- *   pending   key: group, 0, id; value: number of the consumer, when it got the entry, number of deliveries
- *             key: group, number of the consumer, id: an index of the same entry by consumer
+ *   pending   key: group number, 0, id; value: consumer number, delivery time, delivery count
+ *             key: group number, consumer number, id; no value (a per-consumer index of the same entries)
  *
- * The number of pending entries, in total and per consumer, follows from the positions of the keys.
+ * Pending entry counts, in total and per consumer, are not stored. They are computed from key positions in the tree.
  */
 
 import type { EditedTree, TreeRange } from '../collections/edited-tree.ts';
@@ -14,7 +14,7 @@ import { numberText, TextReader } from '../text-codec.ts';
 import { greatestId, idAfter, idOfKey, keyOfId, leastId, type StreamId } from './stream-id.ts';
 
 export interface GroupPosition {
-  /** The last entry that was given to a consumer. */
+  /** The id of the last entry delivered to a consumer. */
   readonly lastId: StreamId;
   /** The number of entries up to `lastId`, including deleted entries; undefined if unknown. */
   readonly entriesRead: number | undefined;
@@ -23,21 +23,21 @@ export interface GroupPosition {
 interface GroupState extends GroupPosition {
   readonly name: BinaryText;
   readonly number: number;
-  /** How many consumers were ever added. */
+  /** The number of consumers ever added to the group. */
   readonly consumersAdded: number;
 }
 
 export interface Consumer {
   readonly name: BinaryText;
   readonly number: number;
-  /** Wall milliseconds of its last request. */
+  /** The time of the consumer's last request (wall-clock ms). */
   readonly seenMs: number;
 }
 
 export interface Delivery {
-  /** Number of the consumer. */
+  /** The `number` of the consumer that owns the entry. */
   readonly consumer: number;
-  /** Wall milliseconds. */
+  /** The time of the last delivery (wall-clock ms). */
   readonly deliveredMs: number;
   readonly deliveries: number;
 }
@@ -110,7 +110,7 @@ export class ConsumerGroup {
     return end - start;
   }
 
-  /** All consumers in the order of their names. */
+  /** All consumers, sorted by name. */
   get consumers(): readonly Consumer[] {
     const all = this.#members.slice(this.#consumerRange);
     return all.map(([key, value]) => consumerIn(key.slice(1 + numberBytes), value));
@@ -126,12 +126,12 @@ export class ConsumerGroup {
     return value === undefined ? undefined : consumerIn(name, value);
   }
 
-  /** The name of the consumer with this number; deliveries hold only the number. */
+  /** Resolves a consumer number, as stored in a `Delivery`, to the consumer's name. */
   nameOf(number: number): BinaryText {
     return this.#members.get(`n${keyOfNumber(this.#state.number)}${keyOfNumber(number)}`) ?? '';
   }
 
-  /** Records a request of a consumer, and adds the consumer if it is new. */
+  /** Updates a consumer's last-seen time, and creates the consumer if it is new. */
   see(name: BinaryText, nowMs: number): Consumer {
     const known = this.consumer(name);
     const number = known?.number ?? this.#state.consumersAdded + 1;
@@ -156,7 +156,7 @@ export class ConsumerGroup {
     return `c${keyOfNumber(this.#state.number)}${consumer}`;
   }
 
-  /** The positions of pending entries between two ids, both included, of one consumer or of all. */
+  /** The position range of the pending entries from id `first` to id `last`, inclusive. Covers all consumers unless `consumer` is given. */
   pendingBetween(first: StreamId, last: StreamId = greatestId, consumer = everybody): TreeRange {
     const behind = idAfter(last);
     const end =
@@ -171,12 +171,12 @@ export class ConsumerGroup {
     return end - start;
   }
 
-  /** The ids in a range of positions that `pendingBetween` gave. */
+  /** The ids in a position range returned by `pendingBetween`. */
   pendingIds(range: TreeRange): StreamId[] {
     return this.#pending.slice(range).map(([key]) => idOfKey(key));
   }
 
-  /** The pending entries in a range from `pendingBetween`, with consumer, time and number of deliveries. */
+  /** The pending entries in a position range returned by `pendingBetween`, each with its consumer, delivery time and delivery count. */
   pending(range: TreeRange): PendingEntry[] {
     const ids = this.pendingIds(range);
     this.preparePending(ids);
@@ -186,18 +186,18 @@ export class ConsumerGroup {
     });
   }
 
-  /** Looks several entries up, so that the pages of all are fetched together. */
+  /** Prefetches several pending entries in one batch, so that their pages are fetched together. */
   preparePending(ids: readonly StreamId[]): void {
     this.#pending.prepare(ids.map((id) => this.#pendingKey(everybody, id)));
   }
 
-  /** Undefined for an entry that is not pending. */
+  /** The delivery state of a pending entry; undefined if the entry is not pending. */
   deliveryOf(id: StreamId): Delivery | undefined {
     const value = this.#pending.get(this.#pendingKey(everybody, id));
     return value === undefined ? undefined : deliveryIn(value);
   }
 
-  /** Gives an entry to a consumer, and takes it from its previous consumer. */
+  /** Records the delivery of an entry to a consumer, transferring ownership from any previous consumer. */
   deliver(id: StreamId, { consumer, deliveredMs, deliveries }: Delivery): void {
     const held = this.deliveryOf(id);
     if (held !== undefined && held.consumer !== consumer)
@@ -209,7 +209,7 @@ export class ConsumerGroup {
     if (held?.consumer !== consumer) this.#pending.set(this.#pendingKey(consumer, id), '');
   }
 
-  /** Returns false for an entry that is not pending. */
+  /** Removes an entry from the pending entries. Returns false if it was not pending. */
   acknowledge(id: StreamId): boolean {
     const held = this.deliveryOf(id);
     if (held === undefined) return false;

@@ -1,6 +1,6 @@
 /**
- * Computes a consumer group's `entries-read` and `lag`. As in Redis, they are known if `XDEL` has deleted no entry ahead of the
- * group, or if the group's id is at either end of the stream.
+ * Computes a consumer group's `entries-read` and `lag`. As in Redis, they are known only if `XDEL` has not deleted any entry that the group
+ * has yet to read, or if the group's last delivered id is at either end of the stream.
  */
 
 import type { ConsumerGroup } from './consumer-group.ts';
@@ -33,7 +33,7 @@ export class ReadCounter {
     return read === undefined ? undefined : entriesAdded - read;
   }
 
-  /** How many entries were ever added up to an id; undefined if unknown. */
+  /** The number of entries ever added with ids up to and including `id`; undefined if unknown. */
   upTo(id: StreamId): number | undefined {
     const { entriesAdded, lastId, maxDeletedId } = this.#marks;
     if (entriesAdded === 0) return 0;

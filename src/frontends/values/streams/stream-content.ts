@@ -44,7 +44,7 @@ function positionOf({ lastId, entriesRead }: GroupPosition): GroupPosition {
   return { lastId, entriesRead };
 }
 
-/** Undefined for invalid content. */
+/** Builds a stream from plain data. Returns undefined if the data is invalid. */
 export function streamOfContent({ entries, groups, ...marks }: StreamContent): Stream | undefined {
   const stream = new Stream();
   let last: StreamId = leastId;
@@ -59,8 +59,8 @@ export function streamOfContent({ entries, groups, ...marks }: StreamContent): S
 }
 
 /**
- * Appends a chunk's entries. If the chunk's stream metadata is newer, also copies that metadata and the chunk's consumer groups: some
- * sources send both only in the last chunk.
+ * Appends the entries of `part`, one chunk of a stream. If the chunk's stream metadata is newer, also copies the metadata and the consumer
+ * groups, because some sources send them only in the last chunk.
  */
 export function joinStream(stream: Stream, part: Stream): void {
   stream.join(part);
@@ -71,7 +71,7 @@ export function joinStream(stream: Stream, part: Stream): void {
   addGroups(stream, contentOfStream(part).groups);
 }
 
-/** False for invalid groups. */
+/** Adds consumer groups to a stream. Returns false if any group is invalid. */
 function addGroups(stream: Stream, groups: readonly GroupContent[]): boolean {
   for (const { name, consumers, pending, ...position } of groups) {
     if (stream.group(name) !== undefined) return false;

@@ -1,6 +1,6 @@
 /**
- * Stream entry ids: milliseconds and a sequence number of 64 bits each, such as `1526919030474-55`. They are represented as one
- * 128-bit number, so that they are easy to compare and increment.
+ * Stream entry ids, such as `1526919030474-55`: a 64-bit timestamp in milliseconds and a 64-bit sequence number. An id is represented as
+ * one 128-bit number, so that it is easy to compare and increment.
  */
 
 import type { BinaryText } from '../text-codec.ts';
@@ -9,7 +9,7 @@ export type StreamId = bigint;
 
 const half = 64n;
 const halfMax = (1n << half) - 1n;
-/** The longest text that Redis reads as an id. */
+/** The maximum length of an id string that Redis accepts. */
 const textMax = 127;
 
 export const leastId: StreamId = 0n;
@@ -27,7 +27,7 @@ export function textOfId(id: StreamId): string {
   return `${id >> half}-${id & halfMax}`;
 }
 
-/** Parses an id; undefined for other text. `otherwise` selects the sequence number if the text omits it. */
+/** Parses an id. Returns undefined if the text is invalid. `otherwise` selects the sequence number if the text omits it. */
 export function idIn(text: string, otherwise: 'least' | 'greatest' = 'least'): StreamId | undefined {
   const [, ms, sequence] = /^\+?(\d+)(?:-\+?(\d+))?$/.exec(text.slice(0, textMax + 1)) ?? [];
   if (ms === undefined || text.length > textMax) return undefined;
@@ -40,7 +40,8 @@ export function idIn(text: string, otherwise: 'least' | 'greatest' = 'least'): S
 }
 
 /**
- * The id of a new entry, always greater than `last`, whatever the clock says. Undefined if the ids are exhausted.
+ * Generates the id of a new entry. It is always greater than `last`, even if the clock has gone backwards. Returns undefined if the ids are
+ * exhausted.
  */
 export function newId(last: StreamId, nowMs: number): StreamId | undefined {
   const now = idOf(BigInt(nowMs), 0n);
@@ -51,7 +52,7 @@ export function idAfter(id: StreamId): StreamId | undefined {
   return id === greatestId ? undefined : id + 1n;
 }
 
-/** 16 bytes, which compare as the ids do. */
+/** Encodes an id as a 16-byte key. Keys sort in id order. */
 export function keyOfId(id: StreamId): BinaryText {
   const bytes = Buffer.allocUnsafe(16);
   bytes.writeBigUInt64BE(id >> half, 0);
@@ -59,7 +60,7 @@ export function keyOfId(id: StreamId): BinaryText {
   return bytes.toString('latin1');
 }
 
-/** The id in the last 16 bytes of a key. */
+/** Decodes the id in the last 16 bytes of a key. */
 export function idOfKey(key: BinaryText): StreamId {
   const bytes = Buffer.from(key.slice(-16).padStart(16, '\0'), 'latin1');
   return idOf(bytes.readBigUInt64BE(0), bytes.readBigUInt64BE(8));

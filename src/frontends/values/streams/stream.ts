@@ -9,7 +9,7 @@
  *             n, group, number   the name of the consumer with that number
  *   pending   the entries that were delivered and not yet acknowledged, see consumer-group.ts
  *
- * So a command on a large stream reads and writes a few pages of each tree. Numbers in keys have 4 bytes.
+ * A command on a large stream reads and writes only a few pages of each tree. Group and consumer numbers in keys take 4 bytes.
  */
 
 import { noPages, PageTree } from '../../../core/pages/page-tree.ts';
@@ -26,11 +26,11 @@ export interface StreamEntry {
   readonly fields: readonly BinaryText[];
 }
 
-/** The stream's metadata, which also covers deleted entries. Ids are 0 for none. */
+/** The stream's metadata. Deleting entries does not roll it back. An id of 0 means none. */
 export interface StreamMarks {
-  /** New entries get greater ids. */
+  /** The last id assigned. New entries must have greater ids. */
   readonly lastId: StreamId;
-  /** The highest id that was deleted by `XDEL`, not by trimming. */
+  /** The highest id deleted by `XDEL`. Trimming does not change it. */
   readonly maxDeletedId: StreamId;
   readonly entriesAdded: number;
   /** The number of groups ever added. */
@@ -38,15 +38,15 @@ export interface StreamMarks {
 }
 
 const idBytes = 16;
-/** The length of all keys of each tree; undefined if they differ. */
+/** The fixed key length of each of the three trees; undefined for a tree with variable-length keys. */
 const keyBytes = [idBytes, undefined, 24] as const;
-/** The entries and bytes that an iteration reads at a time. */
+/** The maximum number of entries and of bytes that an iteration reads at a time. */
 const [walkEntries, walkBytes] = [1_024, 4 << 20];
 const newMarks: StreamMarks = { lastId: leastId, maxDeletedId: leastId, entriesAdded: 0, groupsAdded: 0 };
 
 export class Stream implements AnyCollection {
   readonly kind = 'stream';
-  /** Whether it is stored as trees. */
+  /** Whether this is a large stream, stored as trees of pages instead of as a single value. */
   readonly isLong: boolean;
   readonly #entries: EditedTree;
   readonly #members: EditedTree;
@@ -125,24 +125,24 @@ export class Stream implements AnyCollection {
     this.#members.set('', keyOfId(lastId) + keyOfId(maxDeletedId) + numbers);
   }
 
-  /** The id of the first entry; 0 without one. */
+  /** The id of the first entry; 0 if the stream is empty. */
   get firstId(): StreamId {
     return this.slice({ start: 0, end: 1 })[0]?.id ?? leastId;
   }
 
-  /** The id of the last entry that the stream still has. */
+  /** The id of the last entry that has not been deleted; 0 if the stream is empty. */
   get topId(): StreamId {
     const { size } = this;
     return this.slice({ start: size - 1, end: size })[0]?.id ?? leastId;
   }
 
-  /** Adds an entry whose id is later than all before. */
+  /** Appends an entry. Its id must be greater than all earlier ids. */
   add({ id, fields }: StreamEntry): void {
     this.#entries.append(keyOfId(id), fields.map(withLength).join(''));
     this.mark({ lastId: id, entriesAdded: this.marks.entriesAdded + 1 });
   }
 
-  /** Returns the entries with these ids in order, up to a total of `bytesMax`, but always at least one. */
+  /** Returns the entries with these ids in order. Stops before their total size exceeds `bytesMax`, but always returns at least one. */
   getEach(ids: readonly StreamId[], bytesMax: number): (StreamEntry | undefined)[] {
     const values = this.#entries.getEach(ids.map(keyOfId), bytesMax);
     return values.map((value, index) => {
@@ -157,7 +157,7 @@ export class Stream implements AnyCollection {
     return ids.filter((id) => this.#entries.has(keyOfId(id)));
   }
 
-  /** Deletes single entries; returns how many there were. */
+  /** Deletes entries by id. Returns the number deleted. */
   remove(ids: readonly StreamId[]): number {
     const removed = this.those([...new Set(ids)]);
     let { maxDeletedId } = this.marks;
@@ -174,13 +174,13 @@ export class Stream implements AnyCollection {
     this.#entries.removeRange({ start: 0, end: count });
   }
 
-  /** The positions of the entries between two ids, both included. */
+  /** The position range of the entries from id `first` to id `last`, inclusive. */
   between(first: StreamId, last: StreamId = greatestId): TreeRange {
     const behind = idAfter(last);
     return this.#entries.between(keyOfId(first), behind === undefined ? undefined : keyOfId(behind));
   }
 
-  /** Returns a range's entries in order, up to a total of `bytesMax`, but always at least one. */
+  /** Returns a range's entries in order. Stops before their total size exceeds `options.bytesMax`, but always returns at least one. */
   slice(range: TreeRange, options: Parameters<EditedTree['slice']>[1] = {}): StreamEntry[] {
     return this.#entries
       .slice(range, options)
@@ -196,7 +196,7 @@ export class Stream implements AnyCollection {
     return part;
   }
 
-  /** Adds the entries of a chunk that `part` returned. */
+  /** Adds the entries of a chunk created by the `part` method. */
   join(part: Stream): void {
     for (const [key, value] of part.#entries.slice({ start: 0, end: part.size }))
       this.#entries.set(key, value);
@@ -225,7 +225,7 @@ export class Stream implements AnyCollection {
     }
   }
 
-  /** All groups in the order of their names. */
+  /** All consumer groups, sorted by name. */
   get groups(): readonly ConsumerGroup[] {
     const all = this.#members.slice(this.#members.between('g', 'h'));
     return all.map(([key, value]) => this.#groupOf(key.slice(1), value));
@@ -236,7 +236,7 @@ export class Stream implements AnyCollection {
     return value === undefined ? undefined : this.#groupOf(name, value);
   }
 
-  /** Creates a group whose name is not used yet. */
+  /** Creates a consumer group. The name must not be in use. */
   addGroup(name: BinaryText, position: GroupPosition): ConsumerGroup {
     const groupsAdded = this.marks.groupsAdded + 1;
     this.mark({ groupsAdded });
