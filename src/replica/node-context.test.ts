@@ -280,7 +280,10 @@ test('a node that has just started makes clients wait for its peers, and refuses
     for (let attempt = 0; attempt < 4; attempt++) {
       const outcome = await put(n1, 'b');
       assert.ok(outcome.kind === 'refused' && outcome.code === 'NOT_READY');
-      assert.match(outcome.message, /^n1 has not reached n2, n3 since its start; nothing was done/);
+      assert.match(
+        outcome.message,
+        /^n1 has not reached n2, n3 since it started; the request was not executed/,
+      );
       await world.sleep(second);
     }
     assert.equal(textOf(await alone), 'a', 'it needed nobody else, so it only had to wait');

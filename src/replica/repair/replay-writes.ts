@@ -1,10 +1,11 @@
 /**
- * Replays hinted plain (non-consensus) writes, so that the node that stores the hints may delete them (W3 in docs/internals/consensus.md).
+ * Replays hints of plain writes (writes that bypass consensus), so that the node that stores the hints may delete them. See rule W3 in
+ * docs/internals/consensus.md.
  *
- * A write may have been acknowledged on the strength of hints alone. Delivering it to one replica is not enough, because a Paxos round on
- * the other replicas may have rewritten an older value under a higher ballot. So the write goes to all replicas under its original
+ * A write may have been acknowledged when it was stored only as hints. Delivering it to one replica is not enough, because a Paxos round on
+ * the other replicas may have rewritten an older value under a higher ballot. So the write is sent to all replicas under its original
  * timestamp. It is settled (its hint may be deleted) once it is stored on enough replicas to intersect every prepare quorum. If replicas
- * refuse it, it is settled once a round has compared it with the key's value (W4).
+ * refuse the write, it is settled once a Paxos round has compared it with the key's value (W4).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -19,12 +20,15 @@ import { plainWriteQuorum } from '../consensus/quorum-sizes.ts';
 import type { NodeContext } from '../node-context.ts';
 import { handOver, isSettled, type HandOver } from './hand-over.ts';
 
-/** A replica's reply for each record: the code of its refusal, or undefined if it took the record. */
+/** A replica's reply for each record: an error code, or undefined if the replica accepted the record. */
 type Answers = ReadonlyMap<StoredRecord, ErrorCode | undefined>;
 
 const unanswered = 'REQUEST_TIMEOUT';
 
-/** Whether a record is a plain write of a key on which Paxos rounds may run. Any other record is safe on each replica that stores it. */
+/**
+ * Whether a record must reach a quorum because a Paxos round could miss it. That applies to a plain write of a key that may use consensus.
+ * Any other record is safe on each replica that stores it.
+ */
 export function needsQuorum(
   { siblingKeys, homes }: Pick<NodeContext, 'siblingKeys' | 'homes'>,
   record: StoredRecord,
@@ -37,14 +41,14 @@ export function needsQuorum(
   );
 }
 
-/** Delivers hints to their target, like `handOver`. A plain write counts as refused until it is also settled by a quorum. */
+/** Delivers hints to their target, like `handOver`. A plain write is reported as refused unless it is also settled. */
 export async function deliverHints(
   nodeContext: NodeContext,
   { target, signal }: { readonly target: NodeId; readonly signal: AbortSignal },
   hints: readonly StoredRecord[],
 ): Promise<HandOver> {
   const writes = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
-  // compat(level 4): replicas don't fsync a replayed write, so the target also gets it by a hand-over.
+  // compat(level 4): below this level, replicas don't fsync a replayed write, so it is also sent to the target with `handOver`.
   const isReplayKnown = nodeContext.placement.level >= levelFor.lateWrites;
   const handed = hints.filter((hint) => !isReplayKnown || !writes.has(hint));
   const outcome = handed.length === 0 ? undefined : await handOver(nodeContext, target, handed);
@@ -58,7 +62,10 @@ export async function deliverHints(
   };
 }
 
-/** Resolves to a code for each write, which `isSettled` interprets. With a `target`, that replica must have replied too. Never rejects. */
+/**
+ * Replays writes to all their replicas. Resolves to an error code or undefined for each write; pass the result to `isSettled`. If `target`
+ * is given, a write is settled only if that replica has replied too. Never rejects.
+ */
 export async function replayWrites(
   nodeContext: NodeContext,
   { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
@@ -75,11 +82,11 @@ export async function replayWrites(
       return ofReplica?.has(write) === true ? ofReplica.get(write) : unanswered;
     };
     const ofTarget = target === undefined ? undefined : refusalOf(target);
-    // Replies count only while the placement is unchanged.
+    // The replies are valid only while the placement is unchanged.
     if (calls.isOver) return 'PLACEMENT_MISMATCH';
     const refusals = holders.owners.map(refusalOf);
-    // Unless all replicas have settled the write, count only those that stored it. A replica that has evicted the key may also have evicted
-    // a consensus rewrite that the others still hold.
+    // Unless every replica has stored the write or refused it as stale, a quorum must have stored it. A "stale" refusal does not count
+    // toward the quorum: a replica that has evicted the key may also have evicted a Paxos rewrite that the other replicas still hold.
     const isTaken =
       refusals.every(isSettled) ||
       fewestOwners(holders, (replica) => refusalOf(replica) === undefined) >= plainWriteQuorum(config.quorum);
@@ -93,7 +100,7 @@ export async function replayWrites(
   return new Map(await Promise.all(writes.map(async (write) => [write, await settle(write)] as const)));
 }
 
-/** Sends one RPC to each live replica. */
+/** Sends the writes to their live replicas, in one RPC per replica. */
 async function askReplicas(
   nodeContext: NodeContext,
   writes: readonly StoredRecord[],

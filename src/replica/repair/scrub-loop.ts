@@ -1,5 +1,5 @@
 /**
- * Scrubs re-read all stored data to find corruption: slowly and periodically in the background, or quickly when an operator asks.
+ * Scrubs re-read all stored data to find corruption: slowly and periodically in the background, or quickly on an operator's request.
  *
  * The store finds corrupt records, removes them from the Merkle hashes and quarantines a copy. The hashes of the replicas then differ, and
  * anti-entropy fetches the records, so the scrub itself repairs nothing. Only one scrub runs at a time, and the latest result is kept.
@@ -15,26 +15,26 @@ import type { ScrubReport, Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 
 export interface ScrubRun {
-  /** True if an operator asked for the scrub. */
+  /** True if an operator requested the scrub. */
   readonly asked: boolean;
   readonly state: 'running' | 'done' | 'failed' | 'stopped';
   readonly startedAtWallMs: number;
   readonly tookMs: number;
   readonly report: ScrubReport;
-  /** Why the scrub failed; empty otherwise. */
+  /** The error message if the scrub failed; empty otherwise. */
   readonly error: string;
 }
 
 export interface ScrubStatus {
-  /** Milliseconds between two automatic scrubs; 0 if there are none. */
+  /** Milliseconds between automatic scrubs; 0 if they are disabled. */
   readonly periodMs: number;
-  /** The running scrub, or the last one; undefined if none has run since the node's start. */
+  /** The running or most recent scrub; undefined if no scrub has run since the node started. */
   readonly newest: ScrubRun | undefined;
-  /** Scrubs that were completed since the node's start. */
+  /** The number of scrubs completed since the node started. */
   readonly completed: number;
 }
 
-/** How long the task sleeps at a time. */
+/** The longest single sleep of the background task. */
 const idleMs = 1_000;
 
 const nothingYet: ScrubReport = { records: 0, bytes: 0, corrupt: 0, sumMismatches: 0 };
@@ -55,7 +55,7 @@ export class ScrubLoop {
     readonly store: Pick<Store, 'scrub'>;
     readonly clock: Clock;
     readonly observer: Observer;
-    /** 0 for never, undefined for the default. */
+    /** Milliseconds between automatic scrubs. 0 disables them, and undefined selects the default. */
     readonly periodMs: number | undefined;
   }) {
     this.#store = options.store;
@@ -80,11 +80,11 @@ export class ScrubLoop {
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#task.stop();
-    // The caller of `runNow` gets the error.
+    // Ignore a failure here: it is reported to the caller of `runNow`.
     await this.#underWay?.catch(() => undefined);
   }
 
-  /** Scrubs now. Rejects with `OVERLOADED` while a scrub is running. */
+  /** Starts a scrub immediately. Rejects with `OVERLOADED` if a scrub is already running. */
   async runNow(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport> {
     return await this.#run({ asked: true, bytesPerSecond: replicaLimits.scrubNowBytesPerSecond, onProgress });
   }
@@ -93,7 +93,10 @@ export class ScrubLoop {
     return { periodMs: this.#periodMs, newest: this.#newest, completed: this.#completed };
   }
 
-  /** Waits in short intervals, because a period may exceed 24 days, the maximum delay of a timer. */
+  /**
+   * Runs a scrub if one is due, and returns the delay until the next call. The delay is short, because the scrub period may exceed the
+   * maximum delay of a timer (24 days).
+   */
   async #iterate(): Promise<number> {
     const waitMs = this.#dueAtMs - this.#clock.monotonicNow();
     if (waitMs > 0) return Math.min(waitMs, idleMs);

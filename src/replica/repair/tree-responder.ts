@@ -1,8 +1,8 @@
 /**
  * The server side of anti-entropy: returns Merkle hashes ("sums"), version lists and records of the partitions that this node owns.
  *
- * These requests change no records. Every reply is bounded and says where it stopped, so a peer that asks for everything gets it in pages
- * at its own pace.
+ * These requests change no records. Every reply is limited in size and says where to resume, so a peer can fetch all data page by page, at
+ * its own pace.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -42,7 +42,10 @@ export class TreeResponder {
   readonly #vouching: Pick<Vouching, 'answerFor'>;
   readonly #observer: Observer;
   readonly #frameBytesMax: number;
-  /** Replies must also fit the frames of earlier releases, which are short if `valueBytesMax` is small. */
+  /**
+   * The maximum bytes of records per reply. A reply must also fit the frame limit of earlier releases, which is low if `valueBytesMax` is
+   * small.
+   */
   readonly #recordsBytesMax: number;
 
   constructor(options: {
@@ -67,7 +70,9 @@ export class TreeResponder {
     );
   }
 
-  /** Throws `NOT_OWNER` for partitions of other nodes, `LIMIT_EXCEEDED`, and the store's errors. */
+  /**
+   * Serves a request. Throws `NOT_OWNER` for a partition that this node does not own; may also throw `LIMIT_EXCEEDED` or a storage error.
+   */
   async answer(request: TreeRequest): Promise<HealingReply> {
     switch (request.kind) {
       case 'partition-sums':
@@ -109,8 +114,8 @@ export class TreeResponder {
   }
 
   /**
-   * Lists up to `limit` tokens in the ranges under which this node holds a version other than a tombstone; expired values are included.
-   * Stops earlier if there are many tombstones: `next` is then the first token that was not examined. A filter narrows the list.
+   * Lists up to `limit` tokens in `ranges` for which this node holds a version other than a tombstone. Expired values are included. Stops
+   * early if there are many tombstones: `next` is then the first token that was not examined. `filter` restricts the list to matching keys.
    */
   async listLiving(
     ranges: readonly TokenRange[],
@@ -118,7 +123,7 @@ export class TreeResponder {
     filter?: KeyFilter,
   ): Promise<{ readonly tokens: readonly Token[]; readonly next: Token | undefined }> {
     const tokens: Token[] = [];
-    /** Collects the tokens of a page. Returns the first token that exceeds `limit`, if any. */
+    /** Adds the tokens of a page to `tokens`. Returns the first token that does not fit within `limit`, if any. */
     const take = ({ versions }: VersionPage): Token | undefined => {
       for (const { token, tombstone } of versions) {
         const last = tokens.at(-1);
@@ -154,8 +159,8 @@ export class TreeResponder {
   }
 
   /**
-   * Reports what this node holds under a token, for damage-inquiry.ts. Checks for corruption before and after listing the versions, since a
-   * version may become corrupt or be repaired in between.
+   * Summarises the versions that this node holds for a token, for damage-inquiry.ts. Checks for corruption before and after listing the
+   * versions, since a version may become corrupt or be repaired in between.
    */
   async #testify(token: Token): Promise<Testimony> {
     const range = { first: token, last: token };
@@ -172,8 +177,8 @@ export class TreeResponder {
   async #partitionSums(request: PartitionSumsRequest): Promise<HealingReply> {
     const partitions = request.partitions.map(({ partition }) => partition);
     for (const partition of partitions) this.#checkOwner(partition);
-    // Adopt the requester's stability floors (tombstone GC watermarks), which hold for all replicas. A sum with `upToMs` is used to raise
-    // the floors, so the versions that it covers must be durable.
+    // Adopt the requester's tombstone GC watermarks ("floors"), which are valid for all replicas. If `upToMs` is set, the requester uses
+    // the hashes to raise the watermarks, so the hashed versions must first be made durable.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
     const unreadableBefore = await this.#unreadableIn(partitions, request.upToMs);
@@ -191,9 +196,9 @@ export class TreeResponder {
   }
 
   /**
-   * The partitions whose floor must not rise because they contain an unreadable version. Such a version is excluded from the Merkle hashes,
-   * and may be the only copy of a write. If it became readable again after the floor had passed it, the other replicas would refuse it for
-   * ever.
+   * The partitions whose tombstone GC watermark must not advance because they contain an unreadable version. Such a version is excluded
+   * from the Merkle hashes, and may be the only copy of a write. If it became readable again after the watermark had passed its timestamp,
+   * the other replicas would never accept it.
    */
   async #unreadableIn(partitions: readonly number[], upToMs: number | undefined): Promise<readonly number[]> {
     if (upToMs === undefined) return [];
@@ -217,7 +222,7 @@ export class TreeResponder {
       const partition = partitionOf(first, this.#placement.partitions);
       this.#checkOwner(partition);
       if (partitionOf(last, this.#placement.partitions) !== partition) {
-        throw badRequest('a range of tokens lies in one partition');
+        throw badRequest('a token range must lie within one partition');
       }
     }
   }
@@ -227,14 +232,20 @@ export class TreeResponder {
     throw new StoreError('NOT_OWNER', `${this.#self} does not own partition ${partition}`);
   }
 
-  /** All records of one token are sent together, which fails if they exceed a frame. */
+  /**
+   * Builds the reply for a page of records. The records of one token can't be split across replies, so this throws `LIMIT_EXCEEDED` if they
+   * exceed a frame.
+   */
   #checked(page: {
     readonly records: readonly StoredRecord[];
     readonly next: Token | undefined;
   }): RecordsReply {
     const bytes = page.records.reduce((sum, record) => sum + record.length, 0);
     if (bytes > this.#frameBytesMax - limits.treeRangesPerRequest) {
-      throw new StoreError('LIMIT_EXCEEDED', `${bytes} bytes of records share a token: too many for a frame`);
+      throw new StoreError(
+        'LIMIT_EXCEEDED',
+        `the records of one token (${bytes} bytes) exceed the frame size limit`,
+      );
     }
     return { kind: 'records', records: page.records, next: page.next };
   }
@@ -244,7 +255,7 @@ function later(left: HlcTime, { wallMs, counter }: HlcTime): HlcTime {
   return compareTimes(left, { wallMs, counter }) >= 0 ? left : { wallMs, counter };
 }
 
-/** Lists the versions of ascending ranges, up to `limit` or a few more. */
+/** Lists the versions in `ranges`, which must be in ascending order. Returns at most about `limit` versions. */
 export async function listVersions(
   store: Pick<Store, 'listVersions'>,
   ranges: readonly TokenRange[],

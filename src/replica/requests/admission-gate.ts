@@ -1,26 +1,26 @@
 /**
- * Admission control for client requests. A request starts immediately below the concurrency limit, queues above it, and is refused if it
- * has queued too long.
+ * Admission control for client requests. A request starts immediately while the node is below its concurrency limit. Otherwise the request
+ * is queued, and it is refused if it waits too long.
  *
  * A refusal costs nearly as much as a reply, and the client retries immediately. A node that refused all excess requests would spend its
- * CPU on refusals. So requests queue instead, and a waiting client sends nothing.
+ * CPU on refusals. So requests are queued instead, since a waiting client sends nothing.
  *
- * The queue is FIFO until its oldest request is late, which means that it has waited for most of the usual client timeout. That timeout is
- * estimated from clients that disconnect, and is `admissionWaitMsMax` if none do. Once the oldest request is late, the newest goes first,
- * since its client is the most likely to be still connected (adaptive LIFO, "Fail at Scale", Maurer 2015). The order does not switch
+ * The queue is FIFO until its oldest request has waited for most of the typical client timeout. That timeout is estimated from how long
+ * clients wait before they disconnect, and is `admissionWaitMsMax` if no client disconnects. From then on the newest request is admitted
+ * first, since its client is the most likely to be still connected (adaptive LIFO, "Fail at Scale", Maurer 2015). The order does not switch
  * sooner, because a starved client disconnects, and a new connection costs more than a request.
  *
- * A request is refused once it has waited for `admissionWaitMsMax`, or for as long as its client allows. The waiting time decides, not the
- * queue length, since only the time shows overload (CoDel, Nichols and Jacobson 2012). No request can be admitted while this process
- * stalls, so a sweep that runs late does not apply `admissionWaitMsMax`. A request whose client has disconnected is dropped when it is
- * dequeued, or by the next sweep.
+ * A request is refused once it has waited for `admissionWaitMsMax`, or for as long as its client allows. The criterion is waiting time
+ * rather than queue length, since only waiting time indicates overload (CoDel, Nichols and Jacobson 2012). A timer sweeps the queue for
+ * such requests. If the timer fires late, this process was stalled and could admit nothing, so that sweep does not apply
+ * `admissionWaitMsMax`. A request whose client has disconnected is dropped when it is dequeued, or by the next sweep.
  *
- * Invariants: no request starts while the limit is reached, none waits below the limit, none starts after its client's deadline, and at
- * most `admissionQueueMax` wait.
+ * Invariants: no request starts while the node is at the limit, waits while the node is below the limit, or starts after its client's
+ * deadline. At most `admissionQueueMax` requests are queued.
  *
- * The gate measures latency from admission to outcome. That includes disk, peers and event-loop delay, but not this queue or the client's
- * socket. It samples one request in `measuredOneIn`. Requests that missed their quorum or have large values are excluded, since their
- * latency does not reflect the load.
+ * The gate measures latency from admission to outcome. That includes disk, peers and event-loop delay, but not time in this queue or in the
+ * client's socket. It samples one request in `measuredOneIn`. Requests that missed their quorum or have large values are excluded, since
+ * their latency does not reflect the load.
  */
 
 import { AdmissionLimit } from '../../core/admission-limit.ts';
@@ -29,18 +29,21 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Span } from '../../ports/tracing.ts';
 
-/** The client that waits for a reply. Its fields can change, so the gate reads them again at each check. */
+/** A client that is waiting for a reply. Its fields can change, so the gate reads them again at each check. */
 export interface WaitingClient {
   /** True if the client has closed its connection, and can't get the reply. */
   readonly isGone: boolean;
-  /** The client's deadline, in wall milliseconds by the nodes' clocks; undefined if it gave none. Its writes get no later timestamp. */
+  /**
+   * The client's deadline, in wall-clock milliseconds on the nodes' clocks; undefined if it set none. The client's writes are never given a
+   * timestamp later than this deadline.
+   */
   readonly waitsUntilMs?: number | undefined;
   /**
-   * The number of stalls of this process (`stall-detector.ts`) that are known to have ended before the client sent its request.
-   * Undefined if the frontend can't tell.
+   * How many stalls of this process (stall-detector.ts) are known to have ended before the client sent its request. Undefined if the
+   * frontend does not know.
    */
   readonly sentAfterStalls?: number | undefined;
-  /** The span of the client's current request, if that is traced. A request object copies it on creation. */
+  /** The trace span of the client's current request, if the request is traced. It is copied into each new request object. */
   readonly span?: Span | undefined;
 }
 
@@ -50,7 +53,7 @@ export type Admission =
    * - `too-late`: the request timed out in the queue.
    * - `full`: the queue is full.
    * - `client-gone`: the client has closed its connection.
-   * - `no-peers`: the request timed out while the gate was closed.
+   * - `no-peers`: the request timed out while the gate was closed (see `close`).
    * - `stopping`: the node is stopping.
    */
   | { readonly kind: 'refused'; readonly reason: RefusalReason; readonly waitedMs: number };
@@ -62,11 +65,11 @@ export interface AdmissionStatus {
   readonly limit: number;
   readonly inFlight: number;
   readonly queued: number;
-  /** How long the oldest request has waited. */
+  /** How long the oldest queued request has waited. */
   readonly oldestMs: number;
   /**
-   * Request latency: the average of the latest window, the usual value under light load, and the target. The first two are undefined until
-   * measured.
+   * Request latencies: the average in the latest measurement window, the baseline under light load, and the target. The first two are
+   * undefined until measured.
    */
   readonly averageMs: number | undefined;
   readonly usualMs: number | undefined;
@@ -81,18 +84,21 @@ interface WaitingRequest {
   readonly resolve: (admission: Admission) => void;
 }
 
-/** Read once, because every request needs it. */
+/** Looked up once here, because the value is needed for every request. */
 const { admissionCrowdedFrom: crowdedFrom } = replicaLimits;
 /**
- * Latency is sampled, because reading the clock accounts for half of the gate's cost. The number is odd, so that both reads and writes are
- * measured if a client alternates between them.
+ * Latency is measured for one in this many requests, because reading the clock accounts for half of the gate's cost. The number is odd, so
+ * that both reads and writes are measured if a client alternates between them.
  */
 const measuredOneIn = 7;
-/** A request that has waited for this share of the client timeout would be answered too late anyway. */
+/**
+ * The queue switches to LIFO once its oldest request has waited for this fraction of the client timeout. That request would be answered too
+ * late anyway.
+ */
 const lateShare = 0.8;
 /**
- * Smoothing weights for the estimated client timeout. A single disconnect barely moves the estimate; a few dozen move it, and their effect
- * fades within a few seconds.
+ * Smoothing weights for the estimated client timeout. A single disconnect barely changes the estimate, but a few dozen do. Their effect
+ * decays within a few seconds.
  */
 const goneWeight = 0.05;
 const clientTimeoutWeight = 0.02;
@@ -105,7 +111,7 @@ export class AdmissionGate {
   readonly #limit: AdmissionLimit;
   #limitNow: number;
   #inFlight = 0;
-  /** In the order of arrival, from `#first` on. */
+  /** Queued requests in order of arrival. Entries before `#first` have already been dequeued. */
   #queue: WaitingRequest[] = [];
   #first = 0;
   #cancelSweep: CancelTimer | undefined;
@@ -142,7 +148,7 @@ export class AdmissionGate {
     return this.#queue.length - this.#first;
   }
 
-  /** True if the queue is so long that a connection with a queued request should not be read any further. */
+  /** True if the queue is so long that each connection should run only one request at a time. */
   get isCrowded(): boolean {
     return this.queued >= crowdedFrom;
   }
@@ -160,13 +166,13 @@ export class AdmissionGate {
     };
   }
 
-  /** Makes all requests wait until each call of `close` is undone by a call of `open`. */
+  /** Suspends admission: all requests are queued until each call of `close` is undone by a call of `open`. */
   close(): void {
     this.#closed++;
     this.#limitNow = 0;
   }
 
-  /** Admits requests again, starting with the queued ones. */
+  /** Undoes one `close`. After the last, admission resumes, starting with the queued requests. */
   open(): void {
     this.#closed--;
     if (this.#closed > 0) return;
@@ -181,7 +187,7 @@ export class AdmissionGate {
     return true;
   }
 
-  /** Queues a request that `tryEnter` did not admit, for less than `waitMsMax`. If it is admitted, `leave` must be called. */
+  /** Queues a request that `tryEnter` did not admit. It waits for at most `waitMsMax`. If it is admitted, `leave` must be called. */
   wait(options: {
     readonly client: WaitingClient | undefined;
     readonly waitMsMax: number;
@@ -200,12 +206,12 @@ export class AdmissionGate {
     });
   }
 
-  /** Called when an admitted request begins; pass the result to `leave`. */
+  /** Call when an admitted request starts, and pass the result to `leave`. Returns the start time, or `notMeasured`. */
   begin(): number {
     return ++this.#begun % measuredOneIn === 0 ? this.#clock.monotonicNow() : notMeasured;
   }
 
-  /** Called when a request has its outcome. `isTypical` means that its latency reflects the load. */
+  /** Call when a request finishes. `isTypical` is true if the request's latency reflects the load. */
   leave(beganAtMs: number, isTypical: boolean): void {
     this.#inFlight--;
     if (isTypical) this.#served++;
@@ -284,7 +290,7 @@ export class AdmissionGate {
     const waiter = this.#queue[this.#first];
     if (waiter === undefined) return undefined;
     this.#first++;
-    // Frees the taken entries when they make up half of the array.
+    // Remove the dequeued entries once they make up half of the array.
     if (this.#first * 2 >= this.#queue.length) {
       this.#queue.splice(0, this.#first);
       this.#first = 0;
@@ -307,8 +313,8 @@ export class AdmissionGate {
   }
 
   /**
-   * Refuses requests that are too old or whose clients have disconnected. Also closes the window and admits queued requests, because
-   * `leave` is not called while all requests in flight hang.
+   * Refuses requests that are too old or whose clients have disconnected. Also ends the measurement window if it is due, and admits queued
+   * requests. `leave` normally does both, but it is never called if all requests in flight hang.
    */
   #sweep(dueMs: number): void {
     this.#cancelSweep = undefined;

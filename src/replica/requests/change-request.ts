@@ -1,7 +1,7 @@
 /**
- * The types of an atomic update (read-modify-write). No other write comes between its read and its write.
+ * Types for atomic updates (read-modify-write). No other write to the key can occur between an update's read and its write.
  *
- * The coordinator runs the change function `decide` on the newest value in a prepare quorum, and proposes the result.
+ * The coordinator runs the update's change function, `decide`, on the newest value in a Paxos prepare quorum, and proposes the result.
  */
 
 import type { ErrorCode } from '../../core/errors.ts';
@@ -17,15 +17,15 @@ import type { WriteRequest } from './client-request.ts';
 export interface HeldValue {
   readonly value: Uint8Array;
   /**
-   * The trees of a large collection; `value` then holds only their roots. A tree that lacks pages throws `MissingPages`, and the change
-   * function runs again once they are loaded.
+   * The page trees of a large collection; `value` then holds only their roots. Accessing a page that is not loaded throws `MissingPages`,
+   * and the change function runs again once the pages are loaded.
    */
   readonly trees?: readonly PageTree[] | undefined;
   readonly contentType: string;
-  /** Wall milliseconds from which it counts as deleted; 0 means never. */
+  /** The expiry time, in wall-clock milliseconds; 0 if the value never expires. */
   readonly expiresAtMs: number;
   readonly dot: Dot;
-  /** True if too few replicas can read the value. The other fields then throw `RECORD_CORRUPT`. */
+  /** True if too few replicas can read the value. Accessing the other fields then throws `RECORD_CORRUPT`. */
   readonly isUnreadable?: true;
   /**
    * Returns true if this is the value that a client saw under the given dot (version id). The value's current dot may be later, because a
@@ -39,7 +39,7 @@ export interface HeldValue {
   readonly isFrom?: (version: Dot) => boolean;
 }
 
-/** Wraps a version from a plain read. It has no history, so only its own dot identifies it. */
+/** Wraps a version from a quorum read without Paxos. It has no version history, so `isVersion` matches only its own version id. */
 export function heldOf(version: Omit<HeldValue, 'isVersion'>, trees?: HeldValue['trees']): HeldValue {
   const { value, contentType, expiresAtMs, dot } = version;
   return { value, trees, contentType, expiresAtMs, dot, isVersion: (seen) => compareDots(seen, dot) === 0 };
@@ -47,7 +47,7 @@ export function heldOf(version: Omit<HeldValue, 'isVersion'>, trees?: HeldValue[
 
 /** The effect of an update on a key. */
 export type Change =
-  /** The request only reads, or its condition does not hold. */
+  /** Leaves the key unchanged: the request only reads, or its condition does not hold. */
   | { readonly kind: 'keep' }
   | {
       readonly kind: 'put';
@@ -55,10 +55,13 @@ export type Change =
       readonly contentType?: string | undefined;
       readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
-      /** Only the expiry differs from the current value. A late delete still wins over this update (W5). */
+      /**
+       * True if only the expiry differs from the current value. A delete that arrives late, with an earlier timestamp, can still win over
+       * such an update (rule W5 in docs/internals/consensus.md).
+       */
       readonly isExpiryOnly?: boolean;
     }
-  /** The value is a large collection. See `NodeApi.treesFromBytes`. */
+  /** Stores a large collection as page trees. See `NodeApi.treesFromBytes`. */
   | {
       readonly kind: 'put-trees';
       readonly trees: readonly PageTree[];
@@ -67,7 +70,10 @@ export type Change =
       readonly written?: HlcTime | undefined;
       readonly isExpiryOnly?: boolean;
     }
-  /** `written` is the original time of an imported value or delete. The change has no effect if the key was written since. */
+  /**
+   * Deletes the key. `written` is the original write time of an imported value or delete. If it is set, the change has no effect on a key
+   * that has been written since that time.
+   */
   | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
 
 /** The `Change` that sets a key to this value. */
@@ -76,7 +82,7 @@ export function changeTo({ value, trees, contentType, expiresAtMs }: HeldValue, 
   return trees === undefined ? { kind: 'put', value, ...others } : { kind: 'put-trees', trees, ...others };
 }
 
-/** The `Change` that is equivalent to a plain write. */
+/** The `Change` that is equivalent to a plain write (a write without Paxos). */
 export function changeOfWrite(
   write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
 ): Change {
@@ -88,11 +94,12 @@ export function changeOfWrite(
 }
 
 /**
- * The change function. It may run many times, and only the last run counts, so it must depend only on its arguments and have no side
- * effects. A run is discarded if the replicas turn out to hold another version, if it looks up a key that is not yet in the transaction, or
- * if it lacks pages of a tree. A slow function returns `unfinished` every few milliseconds, and is called again.
+ * The change function. It may run many times, and only the last run takes effect, so it must depend only on its arguments and have no side
+ * effects. A run is discarded if the replicas turn out to hold another version, if the run looks up a key that is not yet in the
+ * transaction, or if it needs tree pages that are not loaded. A slow function returns `unfinished` every few milliseconds, and is called
+ * again.
  *
- * `time` is used to check expiries and as the start of new TTLs. `dot` is the id of the version that the update creates.
+ * `time` is the current time, for checking expiries and computing new ones. `dot` is the id of the version that the update creates.
  */
 export type RepeatedDecision<Held, Result> = (
   held: Held,
@@ -102,35 +109,37 @@ export type RepeatedDecision<Held, Result> = (
 
 export interface Decision<Answer> {
   readonly change: Change;
-  /** The client's answer once the update is chosen. */
+  /** The result that is returned to the client once the update has committed. */
   readonly answer: Answer;
 }
 
 export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' | 'client'> {
   readonly key: Uint8Array;
   readonly decide: RepeatedDecision<HeldValue | undefined, Decision<Answer>>;
-  /** The attempts that earlier requests made for the same update. If one of them was applied, this request does nothing. */
+  /** The ids of earlier attempts at the same update. If one of them was applied, this request does nothing. */
   readonly retryOf?: readonly Dot[] | undefined;
   /**
-   * True if the new version must be later than every version of any key that this node has seen. By default it only has to be later than
-   * this key's version.
+   * True if the new version's timestamp must exceed every timestamp that this node has seen, on any key. By default it only has to exceed
+   * the timestamp of this key's current version.
    */
   readonly isLatest?: boolean;
   /** True if the record is written under a new ballot even if nothing changes. The value keeps its original write time. */
   readonly isRewrite?: boolean;
-  /** Extra time to find out whether an unconfirmed update was applied. By default the client gets `unknown` without extra time. */
+  /** Extra time, beyond the timeout, to find out whether an unconfirmed update was applied before reporting `unknown`. Defaults to 0. */
   readonly graceMs?: number | undefined;
 }
 
-/** The change of one key among several. */
+/** The change to one key in a multi-key update. */
 export interface KeyChange {
   readonly key: Uint8Array;
   readonly change: Change;
 }
 
 /**
- * The values of several keys at one moment. Attach its methods with `Object.assign`: V8 allocates `held.keysAfter = () => …` in the old
- * generation, where it keeps its whole request alive until a full collection.
+ * A snapshot of the values of several keys.
+ *
+ * Attach its methods with `Object.assign`. With `held.keysAfter = () => …`, V8 allocates the closure in the old generation, where it keeps
+ * the whole request alive until a full garbage collection.
  */
 export interface HeldKeys {
   /** The value of a key; undefined if it has none. */
@@ -142,8 +151,8 @@ export interface HeldKeys {
 /** The values of several keys, as a change function sees them. */
 export interface KeysToChange extends HeldKeys {
   /**
-   * An identifier for the stored values of all these keys: a slow change function may resume while it stays the same. Returns undefined for
-   * values that are not stored yet or can't be read. Absent if the function must finish in one call.
+   * Returns an identifier for the stored values of all these keys. A slow change function may resume its work as long as the identifier is
+   * unchanged. Returns undefined if a value is not stored yet or can't be read. Absent if the change function must finish in one call.
    */
   readonly versionOf?: (() => string | undefined) | undefined;
 }
@@ -159,9 +168,9 @@ export interface ChangeTogetherRequest<Answer>
   extends
     Pick<RequestOptions, 'timeoutMs' | 'client'>,
     Pick<ChangeRequest<Answer>, 'retryOf' | 'graceMs' | 'isLatest' | 'isRewrite'> {
-  /** The first key, which the outcome describes. */
+  /** The first key. Per-key fields of the outcome refer to this key. */
   readonly key: Uint8Array;
-  /** The other keys, as far as they are known in advance. Keys of one key group are fastest. */
+  /** The other keys, as far as they are known in advance. The update is fastest if all keys are in one key group. */
   readonly keys?: readonly Uint8Array[] | undefined;
   readonly decide: RepeatedDecision<KeysToChange, DecisionOnKeys<Answer>>;
 }
@@ -178,7 +187,7 @@ export function ofOneKey<Answer>(request: ChangeRequest<Answer>): ChangeTogether
   };
 }
 
-/** Whether a decision writes anything. */
+/** Whether any of the changes writes or deletes a key. */
 export function isAnyChange(changes: readonly KeyChange[]): boolean {
   return changes.some(({ change }) => change.kind !== 'keep');
 }
@@ -188,7 +197,10 @@ export type ChangeOutcome<Answer> =
       /** The answer is final: the update is durable, or it changed nothing. */
       readonly kind: 'done';
       readonly answer: Answer;
-      /** The new version of the changed keys. If nothing changed, the key's current version (possibly a tombstone), if any. */
+      /**
+       * The version id of the changed keys. If nothing changed, the id of the key's current version (possibly a tombstone), or undefined if
+       * there is no version.
+       */
       readonly dot: Dot | undefined;
       readonly acknowledged: number;
       readonly required: number;
@@ -202,8 +214,8 @@ export type ChangeOutcome<Answer> =
     }
   | {
       /**
-       * One of these attempts may have been applied, or may still be. To find out, repeat the request with them as `retryOf`. If the list
-       * is empty, the outcome can't be determined.
+       * One of `attempts` may have been applied, or may be applied later. To find out, repeat the request with `attempts` as `retryOf`. If
+       * the list is empty, the outcome can't be determined.
        */
       readonly kind: 'unknown';
       readonly code: ErrorCode;
@@ -211,7 +223,7 @@ export type ChangeOutcome<Answer> =
       readonly attempts: readonly Dot[];
       readonly silence?: Silence | undefined;
     }
-  /** Nothing was changed, and nothing will be. */
+  /** The update was not applied, and never will be. */
   | {
       readonly kind: 'refused';
       readonly code: ErrorCode;

@@ -1,8 +1,8 @@
 /**
- * A client's request: one object from its arrival to its reply. It references its key in the receive buffer and has its own outcome
- * callback, to save allocations: a node serves hundreds of thousands of requests a second.
+ * A client's request, represented by a single object from its arrival to its reply. A node serves hundreds of thousands of requests a
+ * second, so the object saves allocations: it references its key in the receive buffer, and carries its own outcome callback.
  *
- * All requests of one tick are passed as one list. Each has its own outcome.
+ * All requests of one event-loop tick are submitted as one list. Each request has its own outcome.
  */
 
 import type { TokenKey } from '../../core/record/key-bytes.ts';
@@ -13,9 +13,9 @@ import type { PutRequest, ReadOutcome, RequestOptions, WriteOutcome } from './re
 
 export interface ClientRequest<Outcome> extends TokenKey {
   readonly client?: WaitingClient | undefined;
-  /** Set if the request is traced. */
+  /** The trace span, if the request is traced. */
   readonly span?: Span | undefined;
-  /** Settings that differ from the cluster's. */
+  /** Per-request overrides of the cluster's settings. */
   readonly options?: RequestOptions | undefined;
   /** Called once, possibly before `get` or `put` returns. Must not throw. */
   onOutcome(outcome: Outcome): void;
@@ -24,12 +24,12 @@ export interface ClientRequest<Outcome> extends TokenKey {
 export type ReadRequest = ClientRequest<ReadOutcome>;
 
 export interface WriteRequest extends ClientRequest<WriteOutcome> {
-  /** Must not change after the call; empty for a delete. */
+  /** The value; empty for a delete. Its bytes must not be modified after the request is submitted. */
   readonly value: Uint8Array;
-  /** Deletes the key. */
+  /** True if the write deletes the key. */
   readonly tombstone?: boolean;
   readonly contentType?: string | undefined;
-  /** Wall milliseconds from which the version counts as deleted. */
+  /** The expiry time, in wall-clock milliseconds. */
   readonly expiresAtMs?: number | undefined;
 }
 
@@ -45,7 +45,7 @@ export type KeyRequest = RequestOptions & Pick<PutRequest, 'key'>;
 
 const noValue = new Uint8Array(0);
 
-/** Makes a read for a caller that has no request object of its own. */
+/** Creates a read request for a caller that has no request object of its own. */
 export function readFor(options: KeyRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
   const { key: source, client } = options;
   const token = tokenOf(source);
@@ -66,7 +66,7 @@ export function readOnce(requests: Pick<ClientRequests, 'get'>, request: KeyRequ
   return new Promise((resolve) => requests.get([readFor(request, resolve)]));
 }
 
-/** Makes a write for a caller that has no request object of its own. */
+/** Creates a write request for a caller that has no request object of its own. */
 export function writeFor(options: PutRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
   const { key: source, client, value, contentType, expiresAtMs } = options;
   const [keyStart, keyLength, token, span] = [0, source.length, tokenOf(source), client?.span];
@@ -85,21 +85,21 @@ export function writeFor(options: PutRequest, onOutcome: (outcome: WriteOutcome)
   };
 }
 
-/** Makes a delete. It writes a tombstone even if the key is unknown here, since another node may hold it. */
+/** Creates a delete request. It writes a tombstone even if this node does not have the key, since another node may have it. */
 export function deleteFor(request: KeyRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
   return { ...writeFor({ ...request, value: noValue }, onOutcome), tombstone: true };
 }
 
 /**
- * Copies a read, and gives its outcome to `onOutcome` instead. A frontend's own request object may have getters, which a
- * spread would lose, so the fields are copied one by one.
+ * Copies a read request, replacing its callback with `onOutcome`. The fields are copied one by one, because a frontend's own request object
+ * may have getters, which a spread would lose.
  */
 export function readToldTo(read: ReadRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
   const { source, keyStart, keyLength, token, client, span, options } = read;
   return { source, keyStart, keyLength, token, client, span, options, onOutcome };
 }
 
-/** Copies a write, and gives its outcome to `onOutcome` instead; see `readToldTo`. */
+/** Copies a write request, replacing its callback with `onOutcome`; see `readToldTo`. */
 export function writeToldTo(write: WriteRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
   const { source, keyStart, keyLength, token, client, span, options } = write;
   const { value, tombstone = false, contentType, expiresAtMs } = write;

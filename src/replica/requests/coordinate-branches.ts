@@ -1,6 +1,7 @@
 /**
- * Lists the branches (first key segments, such as `user:`) of all records in the cluster, with their key counts (core/key-branch.ts). Every
- * live member reports the branches in its index, so nothing is read from a disk. The counts are estimates: each key is on N members.
+ * Lists the top-level key prefixes ("branches", such as `user:`) in the cluster, with their key counts (core/key-branch.ts). Every live
+ * member reports the prefixes from its in-memory index, so nothing is read from disk. The counts are estimates: the members' counts are
+ * added up and divided by the expected number of copies of a key.
  */
 
 import type { BranchList } from '../../core/key-branch.ts';
@@ -9,7 +10,7 @@ import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeContext } from '../node-context.ts';
 
-/** Never rejects. */
+/** Collects the key prefixes from all live members. Never rejects. */
 export async function coordinateBranches(
   { config, placement, calls, clock, isUp }: NodeContext,
   store: Pick<Store, 'branches'>,
@@ -33,7 +34,7 @@ export async function coordinateBranches(
   };
 }
 
-/** Adds up the counts of equal names. */
+/** Merges prefix lists, adding up the key counts of each prefix. */
 export function sumOfBranches(lists: readonly BranchList[]): BranchList {
   const sums = new Map<string, { readonly name: Uint8Array; keys: number }>();
   for (const { name, keys } of lists.flatMap(({ branches }) => branches)) {

@@ -1,10 +1,10 @@
 /**
- * Coordinates the quorum reads of one tick that go to the same nodes, with one RPC to each node.
+ * Coordinates the quorum reads of one event-loop tick that go to the same nodes, with one RPC to each node.
  *
  * One node returns the full records: this node, if it is a replica. The other nodes return a fingerprint of a few bytes per key, like a
- * digest read in Cassandra (core/record/fingerprint.ts). A read is answered once R nodes report the same version, or all report none. A
- * node that may have lost acknowledged writes of the key replies "unsure". If nodes differ or are unsure, the versions are fetched and
- * merged (reconcile-read.ts).
+ * digest read in Cassandra (core/record/fingerprint.ts). A read is answered once R nodes report the same version, or all report that the
+ * key is absent. A node that may have lost acknowledged writes of the key replies "unsure". If the replies differ or a node is unsure, the
+ * versions are fetched and merged (reconcile-read.ts).
  *
  * Invariant: for every pending read, all replies so far are equal.
  */
@@ -25,11 +25,14 @@ import type { ReadRequest } from './client-request.ts';
 
 export interface ReadBatch {
   readonly reads: readonly ReadRequest[];
-  /** The nodes to ask, best first. */
+  /** The nodes to query, in order of preference. */
   readonly nodes: readonly NodeId[];
   readonly holders: Holders;
   readonly r: number;
-  /** True if only replicas count, not fallbacks: a hint and one replica need not overlap with the W replicas of a write. */
+  /**
+   * True for a strict quorum: only replicas count toward R, not fallback nodes. A quorum that includes a fallback need not overlap with the
+   * W replicas of a write.
+   */
   readonly strict: boolean;
   readonly timeoutMs: number;
   /** Called once for each read. */
@@ -64,14 +67,14 @@ class CoordinatedReads {
   readonly #batch: ReadBatch;
   readonly #deadlineMs: number;
   readonly #fanOut: ReadFanOut;
-  /** The versions in the first reply, and the number of nodes that have replied. */
+  /** The fingerprints from the first reply, and the number of nodes that have replied. */
   #held: Fingerprints | undefined;
   #answered = 0;
-  /** The records of all keys, kept to repair replicas that turn out to lag. */
+  /** The records of all keys in the batch, kept for read repair of replicas that turn out to be stale. */
   #records: HeldRecords['records'] | undefined;
-  /** The positions of reads that are being reconciled. */
+  /** The batch indexes of the reads that are being reconciled. */
   #reconciled: Set<number> | undefined;
-  /** True when all reads that are not being reconciled have their outcome. */
+  /** True once every read has been answered, except the reads that are being reconciled. */
   #isAnswered = false;
 
   constructor(nodeContext: NodeContext, readRepair: ReadRepair, batch: ReadBatch) {
@@ -82,10 +85,10 @@ class CoordinatedReads {
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: batch.reads,
       nodes: batch.nodes,
-      // While the keys move, don't ask extra nodes: a departing replica's reply would not help, and would force the read to be reconciled.
+      // Don't query extra nodes during a rebalance: a departing replica's reply would not help, and would force reconciliation.
       asksFew: batch.holders.isMoving,
       deadlineMs: this.#deadlineMs,
-      // The node that was asked for the records may be the one that is overdue.
+      // Keep requesting full records until they arrive, since the overdue node may be the one that was asked for them.
       nextWant: () => (this.#records === undefined ? 'records' : 'fingerprints'),
       onAnswer: (from, answer) => this.#onAnswer(from, answer),
       onDeadline: () => this.#onDeadline(),
@@ -149,11 +152,11 @@ class CoordinatedReads {
     const { nodeClock, observer, clock } = this.#nodeContext;
     const { reads, onOutcome } = this.#batch;
     const nowMs = clock.wallNow();
-    // This node's later timestamps must be above every version that it has returned.
+    // Advance this node's clock, so that its future timestamps exceed every version that it has returned.
     const isBelievable = nodeClock.observe(held.newestTime, nowMs);
     if (!isBelievable) {
       for (let index = 0; index < reads.length; index++) {
-        // Refuses a version from the far future, as everywhere: adopting it would make later writes lose to it.
+        // Refuse a version whose timestamp is far in the future: if it were adopted, later writes would lose to it.
         if (this.#isReconciled(index) || nodeClock.observe(held.timeOf(index), nowMs)) continue;
         observer.count('clock.refused');
         this.#reconcile(index);
@@ -174,7 +177,7 @@ class CoordinatedReads {
     }
   }
 
-  /** Delivers the outcome of a read, after resolving an intent if the read found one. */
+  /** Delivers the outcome of a read. If the read found a transaction's write intent, resolves the intent first. */
   #tell(read: ReadRequest, outcome: ReadOutcome): void {
     const { onOutcome } = this.#batch;
     if (outcome.kind === 'unavailable' || outcome.record?.isIntent !== true) return onOutcome(read, outcome);
@@ -198,7 +201,7 @@ class CoordinatedReads {
     const record = this.#records?.[index];
     // A reconciled read has no common version to compare a late reply with.
     if (record === undefined || this.#isReconciled(index)) return;
-    // Equal times may still be different versions; the merge on that node decides.
+    // Repair on equal timestamps too, since the versions may still differ. The receiving node decides which one wins.
     if (held.isSure(index) && compareTimes(held.timeOf(index), record) <= 0) {
       this.#readRepair.repair(record, [node]);
     }
@@ -225,7 +228,7 @@ class CoordinatedReads {
     );
   }
 
-  /** When too few nodes are left to answer, reconciles every read that is not done. */
+  /** Reconciles every pending read if all nodes have replied or failed. */
   #reconcileRestIfStuck(): void {
     if (this.#isDone || !this.#fanOut.isExhausted) return;
     if (this.#nodeContext.clock.monotonicNow() >= this.#deadlineMs) this.#onDeadline();

@@ -1,17 +1,17 @@
 /**
- * Reads one page of a scan over the whole cluster: live keys in token order. Each partition is read from R replicas that are authoritative
- * ("vouch") for it, which means that they have lost no acknowledged write.
+ * Reads one page of a cluster-wide scan, which lists live keys in token order. Each partition is read from R replicas that are
+ * authoritative ("vouch") for it, which means that they have lost no acknowledged write.
  *
- * 1. Replicas return the Merkle root hashes ("sums") of many partitions at once. If R replicas match this node's hash for a partition, they
- *    hold the same versions, so this node lists the partition locally.
- * 2. In the other partitions all replicas list their versions, and the page ends where the shortest list ends. Up to that token, every key
- *    acknowledged before the scan is in some list, unless its write has not reached the responding replicas because its hints are
- *    undelivered.
- * 3. The records are read from one replica if all list the same version, otherwise from every replica that lists a version.
+ * 1. Replicas return the Merkle root hashes ("sums") of many partitions in one reply. If R replicas match this node's hash for a partition,
+ *    they hold the same versions, so this node lists the partition locally.
+ * 2. For the other partitions, all replicas list their versions, and the page ends where the shortest list ends. Up to that token, every
+ *    key that was acknowledged before the scan is in some list. The exception is a write that still has to reach the responding replicas
+ *    through hinted handoff.
+ * 3. A key's record is read from one replica if all replicas list the same version, and otherwise from every replica that lists the key.
  *
- * With a filter, the replicas list only the tokens that it selects, so the other keys are neither read nor sent.
+ * With a filter, the replicas list only the matching tokens, so the other keys are neither read nor sent.
  *
- * Values are transferred too, so a scan is for operators and migrations, not for serving requests.
+ * A scan transfers the values as well as the keys, so it is meant for operators and migrations, not for serving application requests.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -72,7 +72,7 @@ interface HeldToken {
 
 interface HeldTokens {
   readonly tokens: readonly HeldToken[];
-  /** The list is complete up to here; undefined if it covers everything that was asked for. */
+  /** The first token that the list does not cover; undefined if it covers all requested ranges. */
   readonly next: Token | undefined;
 }
 
@@ -82,10 +82,10 @@ interface ReadRecords {
 }
 
 type OwnerStates = ReadonlyMap<NodeId, ReadonlyMap<number, PartitionState>>;
-/** Serves the scan's requests to this node locally. */
+/** Serves the scan requests that are addressed to this node, without an RPC. */
 export type OwnShare = Pick<TreeResponder, 'answer' | 'listLiving'>;
 
-/** Never rejects. */
+/** Reads one page of a scan. Never rejects. */
 export async function coordinateScan(
   nodeContext: NodeContext,
   own: OwnShare,
@@ -94,7 +94,7 @@ export async function coordinateScan(
   const scan = new PageScan(nodeContext, own, request);
   const entries: KeyEntry[] = [];
   let from: Token | undefined = request.from;
-  // A small page usually needs few partitions. If those are empty, the next iterations ask for as many as possible.
+  // A small page usually needs few partitions. If they do not fill it, later iterations request the maximum number of partitions.
   let partitions = Math.min(
     Math.max(request.limit, replicaLimits.scanPartitionsMin),
     limits.treeRangesPerRequest,
@@ -102,7 +102,7 @@ export async function coordinateScan(
   for (let passes = 0; passes < replicaLimits.scanPassesPerPage; passes++) {
     if (from === undefined || entries.length >= request.limit) break;
     const page: ScanOutcome = await scan.read({ from, partitions, limit: request.limit - entries.length });
-    // Returns the keys found so far. The next page begins at the failure, and reports it.
+    // On failure, return the keys found so far, if any. The next page starts at the failed partition, and reports the failure.
     if (page.kind === 'unavailable')
       return entries.length === 0 ? page : { kind: 'page', entries, next: from };
     entries.push(...page.entries);
@@ -118,7 +118,7 @@ class PageScan {
   readonly #filter: KeyFilter | undefined;
   readonly #r: number;
   readonly #timeoutMs: number;
-  /** Replicas that failed during this page. Their earlier replies no longer count. */
+  /** Replicas that failed while this page was being read. Their earlier replies are ignored. */
   readonly #failed = new Set<NodeId>();
 
   constructor(nodeContext: NodeContext, own: OwnShare, request: ScanPageRequest) {
@@ -129,7 +129,7 @@ class PageScan {
     this.#timeoutMs = request.timeoutMs;
   }
 
-  /** Reads `partitions` partitions, beginning with the partition that contains `from`, up to `limit` tokens. */
+  /** Reads up to `limit` tokens from at most `partitions` partitions, starting at the token `from`. */
   async read(wanted: {
     readonly from: Token;
     readonly partitions: number;
@@ -169,7 +169,7 @@ class PageScan {
     return { kind: 'page', entries: held.map(({ key, version }) => ({ key, digest: version })), next };
   }
 
-  /** Replaces each write intent by its before or after image. */
+  /** Replaces each write intent with the key's value before or after the intent's transaction, depending on whether it committed. */
   async #withoutIntents(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
     if (!records.some(({ isIntent }) => isIntent)) return records;
     const deadlineMs = this.#nodeContext.clock.monotonicNow() + this.#timeoutMs;
@@ -189,7 +189,7 @@ class PageScan {
     return treeRange(treeRoot(partition), this.#nodeContext.placement.partitions);
   }
 
-  /** The part of a partition from a token on. */
+  /** The token range of a partition, excluding the tokens below `from`. */
   #restOf(partition: number, from: Token): TokenRange {
     const { first, last } = this.#rangeOf(partition);
     return { first: compareTokens(first, from) < 0 ? from : first, last };
@@ -205,7 +205,7 @@ class PageScan {
     };
   }
 
-  /** The live replicas, each with those of the given partitions that it owns. */
+  /** Maps each live replica to the subset of `partitions` that it owns. */
   #shares(partitions: Iterable<number>): ReadonlyMap<NodeId, readonly number[]> {
     const { placement, isUp } = this.#nodeContext;
     const shares = new Map<NodeId, number[]>();
@@ -220,7 +220,9 @@ class PageScan {
     return shares;
   }
 
-  /** Asks the replicas for the sums of the partitions from `first` up to, but excluding, `behind`. Omits replicas that don't reply. */
+  /**
+   * Requests the Merkle root hashes of the partitions from `first` (inclusive) to `behind` (exclusive). Omits replicas that don't reply.
+   */
   async #askStates(first: number, behind: number): Promise<OwnerStates> {
     const timeoutMs = this.#timeoutMs;
     const partitions = Array.from({ length: behind - first }, (_, index) => first + index);
@@ -240,7 +242,7 @@ class PageScan {
     return states;
   }
 
-  /** Replicas that still hold every write that they ever acknowledged in a partition. */
+  /** The authoritative replicas of a partition: they still hold every write that they acknowledged in it. */
   #vouchingOwners(partition: number, states: OwnerStates): readonly NodeId[] {
     const owners = presentOwners(this.#nodeContext.placement, partition);
     return owners.filter((owner) => states.get(owner)?.get(partition)?.vouched === 'yes');
@@ -259,7 +261,7 @@ class PageScan {
     return equals.length >= this.#r ? equals : undefined;
   }
 
-  /** Lists this node's tokens in the partitions where enough replicas hold the same versions. */
+  /** Lists this node's tokens in the partitions where R replicas hold the same versions as this node. */
   async #listOwn(from: Token, answered: readonly AnsweredPartition[], limit: number): Promise<HeldTokens> {
     const { placement } = this.#nodeContext;
     const equals = new Map(answered.map(({ partition, equals: owners }) => [partition, owners]));
@@ -278,7 +280,7 @@ class PageScan {
     return { tokens: held, next };
   }
 
-  /** Lists the replicas' tokens below `before` in the partitions where they differ. */
+  /** Lists the tokens below `before` in the partitions whose replicas differ, by querying every live replica. */
   async #listOthers(
     from: Token,
     answered: readonly AnsweredPartition[],
@@ -309,14 +311,14 @@ class PageScan {
     return { tokens: [...heldTokens(listings)], next };
   }
 
-  /** Reads the records of tokens. */
+  /** Fetches the records for the listed tokens. */
   async #readAll(held: readonly HeldToken[]): Promise<ReadRecords> {
     const self = this.#nodeContext.config.id;
     const once = await this.#readFrom(held, ({ holders, isEqual }) => {
       if (!isEqual) return holders;
       return holders.includes(self) ? [self] : holders.slice(0, 1);
     });
-    // The other holders may have records that the first one could not read.
+    // If a token returned no record, retry it on all its holders: the first replica may have failed to read its copy.
     const found = once.records.map(({ token }) => token).sort(compareTokens);
     let position = 0;
     const missing = held.filter(({ token }) => {
@@ -370,7 +372,7 @@ class PageScan {
   }
 }
 
-/** Merges the lists into one, in token order. */
+/** Merges the replicas' version lists into one sequence of tokens, in token order. */
 function* heldTokens(listings: readonly Listing[]): Generator<HeldToken> {
   const positions = listings.map(() => 0);
   for (;;) {

@@ -1,14 +1,14 @@
 /**
- * Coordinates the plain writes of one tick that have the same replicas, from the time they have their timestamps until the last replica's
- * reply.
+ * Coordinates a batch of plain (non-Paxos) writes that arrived in one event-loop tick and have the same replicas. It starts once the writes
+ * have their timestamps, and ends with the last replica's reply.
  *
- * The records go to all N replicas at once, in one RPC each. Each client is answered when W nodes hold its write durably (DeCandia et al.
- * 2007, §4.5, §4.6). The other RPCs continue: if a replica has not acknowledged by the deadline, another node stores a durable hint for it.
- * A replica that is down is treated as if it had replied "unreachable". Each node counts once per write, so a hint counts only on a node
- * that holds no other copy of that write.
+ * The records are sent to all N replicas concurrently, in one RPC each. Each client is answered when W nodes hold its write durably
+ * (DeCandia et al. 2007, §4.5, §4.6). The other RPCs continue: if a replica has not acknowledged by the deadline, another node stores a
+ * durable hint for it. A replica that is down is treated as if it had replied "unreachable". Each node counts toward W once per write, so a
+ * hint counts only on a node that holds no other copy of that write.
  *
- * A concurrent Paxos round on the key could miss a write that has only W copies, and overwrite it (write-copies.ts, and W2 in
- * docs/internals/consensus.md). In that case the write is not "safe" yet, and the answer waits until more hints are stored.
+ * A concurrent Paxos round on the key could miss a write that has only W copies, and overwrite it (write-copies.ts, and rule W2 in
+ * docs/internals/consensus.md). Such a write is not "safe" yet, and its acknowledgement is delayed until more hints are stored.
  *
  * A replica that is up but overloaded must not cause a storm of hints. It gets at least the configured timeout, even if the client's
  * timeout is shorter. A late acknowledgement cancels the hint, and hints that the quorum does not need are rate-limited.
@@ -40,7 +40,7 @@ import { WriteCopies } from './write-copies.ts';
 import { placeHint } from './routing.ts';
 import type { WriteRequest } from './client-request.ts';
 
-/** Refusals of the record itself: the replica would also refuse a hint of it. */
+/** Errors that reject the record itself. No hint is stored for them, since the replica would refuse the hint too. */
 const refusalsOfTheRecord: ReadonlySet<ErrorCode> = new Set([
   'CLOCK_SKEW',
   'RECORD_CORRUPT',
@@ -57,10 +57,10 @@ export interface WriteBatch {
   /** The records, with fresh timestamps, in the order of the writes. */
   readonly run: EntryRun;
   readonly writes: readonly WriteRequest[];
-  /** The replicas of every key, up or down. */
+  /** The replicas, which are the same for all keys in the batch. Includes replicas that are down. */
   readonly holders: Holders;
   readonly w: number;
-  /** True if only replicas count, not hints. */
+  /** True for a strict quorum: only replicas count toward W, not hints. */
   readonly strict: boolean;
   readonly timeoutMs: number;
   /** How long ago the records got their timestamps. */
@@ -68,25 +68,28 @@ export interface WriteBatch {
   /** Called once for each write. */
   readonly onOutcome: (write: WriteRequest, outcome: WriteOutcome) => void;
   /**
-   * Called instead of `onOutcome` for a write that was finished by a consensus round (W6). An atomic update handles placement changes
-   * itself, so the write must not be restarted.
+   * Called instead of `onOutcome` for a write that was completed by a Paxos round (W6). The round handles placement changes itself, so the
+   * caller must not restart the write.
    */
   readonly onAgreed: (write: WriteRequest, outcome: WriteOutcome | undefined) => void;
 }
 
-/** Answers each write at W acknowledgements, at the deadline, or as soon as W is out of reach. */
+/** Sends a batch of writes. Each write is answered at W acknowledgements, at the deadline, or as soon as W can no longer be reached. */
 export function coordinateWrites(nodeContext: NodeContext, batch: WriteBatch): void {
   new CoordinatedWrites(nodeContext, batch).start();
 }
 
-/** The writes that one node was asked to hold. */
+/** A node that was asked to store writes, either as a replica or as hints. */
 interface AskedHolder {
   readonly holder: NodeId;
-  /** The replica for which the node stores hints; undefined if the node is asked as a replica. */
+  /** The replica that the hints are meant for; undefined if the node stores the writes as a replica. */
   readonly hintFor: NodeId | undefined;
-  /** Whether its acknowledgement counts toward W among the former owners, the new owners, both, or neither. */
+  /**
+   * The quorums in which the node's acknowledgement counts. During a rebalance, a write needs W acknowledgements from the former owners and
+   * W from the new owners.
+   */
   readonly counts: BothCounts;
-  /** The positions of the writes in the batch. */
+  /** The batch indexes of the writes that the node was sent. */
   readonly indexes: readonly number[];
 }
 
@@ -97,7 +100,7 @@ class CoordinatedWrites {
   readonly #batch: WriteBatch;
   readonly #startMs: number;
   readonly #timestampMs: number;
-  /** The positions of all writes. */
+  /** The batch indexes of all writes. */
   readonly #all: readonly number[];
   readonly #tallies: OwnerTallies;
   readonly #isAnswered: boolean[];
@@ -107,29 +110,29 @@ class CoordinatedWrites {
   #cancelDeadline: CancelTimer = () => undefined;
   /** Replicas that were up at the start, and so were sent every write. */
   #ownersAsked: readonly NodeId[] = [];
-  /** For each write that needed a hint: all nodes that hold it or were asked to. */
+  /** For each write that needed a hint: all nodes that store the write or have been asked to store it. */
   #holders: Map<number, Set<NodeId>> | undefined;
   readonly #copies: WriteCopies;
-  /** Hints that this node stores. Each is dropped once its replica and a quorum have the write. */
+  /** Hints that this node stores. Each hint is dropped once its target replica and a quorum have the write. */
   #ownHints: readonly { readonly index: number; readonly owner: NodeId }[] = noHints;
-  /** Writes that W nodes hold but that are not safe yet (W2), and whether more hints have been requested. */
+  /** Writes that have W acknowledgements but are not safe yet (W2). The state is `hinted` once additional hints have been requested. */
   #unsafe: Map<number, 'waiting' | 'hinted'> | undefined;
-  /** Writes that were refused because their keys are under consensus. */
+  /** Writes that a replica refused because their keys must be updated through Paxos. */
   #agreed: Set<number> | undefined;
   /** Replicas that refused at least one write. */
   #refusers: Set<NodeId> | undefined;
-  /** Whether an RPC has timed out, which may be noticed just before the deadline of the writes. */
+  /** True once an RPC has timed out. That may happen just before the writes' own deadline fires. */
   #hasTimedOut = false;
   /** Writes that were refused because a disk is full. */
   #diskFull: Set<number> | undefined;
-  /** Writes that exceed a limit of the store: the reason, and how many replicas refused for it. */
+  /** For each write that exceeds a storage limit: the error message, and how many replicas refused the write for that reason. */
   #overLimit: Map<number, { readonly message: string; readonly owners: number }> | undefined;
   /**
-   * The pending owners (new replicas during a rebalance) whose hint counts in place of a former owner, per write. Each may count once per
-   * write.
+   * Pairs of a write index and a pending owner (a new replica during a rebalance) whose hint counts in place of a former owner. A pending
+   * owner may stand in only once per write.
    */
   #standIns: Set<string> | undefined;
-  /** True once a node has reported that this node's clock lags. Hints stored after that do not count as acknowledgements. */
+  /** True once a node has reported that this node's clock is behind. Hints requested after that do not count as acknowledgements. */
   #clockLags = false;
 
   constructor(nodeContext: NodeContext, batch: WriteBatch) {
@@ -137,7 +140,7 @@ class CoordinatedWrites {
     this.#nodeContext = nodeContext;
     this.#batch = batch;
     this.#startMs = nodeContext.clock.monotonicNow();
-    // The writes have consecutive dots, so the first has the earliest timestamp.
+    // The writes have consecutive version ids, so the first write has the earliest timestamp.
     this.#timestampMs = batch.run.records[0]?.wallMs ?? 0;
     this.#all = positions(length);
     this.#tallies = new OwnerTallies(batch.holders, batch.w, length);
@@ -172,14 +175,17 @@ class CoordinatedWrites {
     return countsOf(this.#batch.holders, owner);
   }
 
-  /** Sends the same writes to several nodes, in one frame. A replica counts among the former owners, the new owners, or both. */
+  /**
+   * Sends the same writes to several nodes, encoded once as one frame. `what.counts` applies only to hints: for a replica, it is derived
+   * from the placement.
+   */
   #ask(holders: readonly NodeId[], what: Omit<AskedHolder, 'holder'>): void {
     const { config, clock, checksum } = this.#nodeContext;
     const { hintFor, indexes } = what;
     const { run } = this.#batch;
     const isWhole = indexes.length === run.records.length;
     const records = isWhole ? run : runOf(pick(run.records, indexes), checksum);
-    // A short client timeout does not shorten the timeout for the nodes.
+    // A short client timeout does not shorten the RPC timeout.
     const timeoutMs = Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);
     const ageMs = this.#batch.timestampAgeMs + clock.monotonicNow() - this.#startMs;
     this.#waiting += holders.length;
@@ -230,8 +236,8 @@ class CoordinatedWrites {
     let acknowledged = 0;
     for (const index of indexes) {
       if (refused?.has(index) === true) continue;
-      // Once a replica has refused the write because its key is under consensus, hints stop counting: a Paxos round gives a stronger
-      // guarantee.
+      // Once a replica has refused the write because its key needs Paxos, hints no longer count toward W. The write is completed by a Paxos
+      // round instead, which gives a stronger guarantee.
       const isCounted = hintFor === undefined || this.#agreed?.has(index) !== true;
       this.#tallies.add(counts, isCounted, index);
       if (this.#conclude(index)) acknowledged++;
@@ -246,7 +252,7 @@ class CoordinatedWrites {
       this.#ownHints = [...this.#ownHints, ...indexes.map((index) => ({ index, owner }))];
   }
 
-  /** Acts on the replies for a write so far. Returns true if this call acknowledged it. */
+  /** Decides the next action for a write from the replies so far. Returns true if this call acknowledged the write to its client. */
   #conclude(index: number): boolean {
     if (this.#isAnswered[index] === true) return false;
     const isMet = this.#tallies.isMet(index);
@@ -271,8 +277,8 @@ class CoordinatedWrites {
   }
 
   /**
-   * Waits briefly before requesting hints, since the next reply usually makes the write safe. Does not wait if the client asked for fewer
-   * copies than a quorum.
+   * Requests the hints that make a write safe, after a short delay, since the next reply usually makes them unnecessary. There is no delay
+   * if the client's W is less than a quorum.
    */
   #secureSoon(index: number): void {
     const { clock, config } = this.#nodeContext;
@@ -287,7 +293,7 @@ class CoordinatedWrites {
     );
   }
 
-  /** Asks for the hints that make writes safe, even if hinted handoff is switched off. */
+  /** Requests the hints that make writes safe, even if hinted handoff is disabled. */
   #secure(indexes: readonly number[]): void {
     const hints = indexes.flatMap((index) => {
       this.#unsafe?.set(index, 'hinted');
@@ -296,12 +302,12 @@ class CoordinatedWrites {
         .missingHints(index, this.#nodeContext.config.id)
         .map((hint) => ({ ...hint, index, counts: inBoth }));
     });
-    // The tally of a write stays open while one of its hints is in flight.
+    // Count the hints as outstanding, so that a write is not failed while one of its hints is in flight.
     for (const { index, counts } of hints) this.#tallies.ask(counts, index);
     this.#askForHints(hints);
   }
 
-  /** Handles writes that a node has missed: asks another node to store hints, and fails writes that can no longer reach W. */
+  /** Handles writes that a node did not store: requests hints on another node, and fails writes that can no longer reach W. */
   #onMissed(
     asked: AskedHolder,
     indexes: readonly number[],
@@ -358,8 +364,8 @@ class CoordinatedWrites {
   }
 
   /**
-   * Picks the next healthy fallback, or this node if there is none. Returns undefined if no hint should be
-   * kept.
+   * Picks the node that will store a hint: the next healthy fallback, or this node if there is none. Returns undefined if no hint should be
+   * stored.
    */
   #hintHolderOf(
     index: number,
@@ -382,7 +388,7 @@ class CoordinatedWrites {
     });
     if (holder === owner || (failed.hintFor !== undefined && holder === failed.holder)) {
       observer.count('hints.refused');
-      const message = `no node could store a hint for ${owner}; it lacks the write until anti-entropy repairs it`;
+      const message = `no node could store a hint for ${owner}, which will lack the write until anti-entropy repairs it`;
       observer.log('warn', 'hint.not-kept', message);
       return undefined;
     }
@@ -393,7 +399,7 @@ class CoordinatedWrites {
       observer.log(
         'warn',
         'hint.left-out',
-        `${owner} is overloaded; anti-entropy will repair the writes it misses`,
+        `${owner} is overloaded, so hints for it are being skipped; anti-entropy will repair the writes that it misses`,
       );
       return undefined;
     }
@@ -403,7 +409,10 @@ class CoordinatedWrites {
     return { holder, counts };
   }
 
-  /** A pending owner holds the write, but counts only among the new owners. With a hint it can stand in for one former owner. */
+  /**
+   * The quorums in which a hint counts if `holder` already has a copy of the write. A pending owner's copy counts only among the new
+   * owners, so its hint can still stand in for one former owner. Any other such hint does not count.
+   */
   #countsOfStandIn(index: number, owner: NodeId, holder: NodeId): BothCounts {
     const name = `${index} ${holder}`;
     const isPossible = !this.#batch.strict && this.#countsOf(holder) === inAfter;
@@ -412,7 +421,10 @@ class CoordinatedWrites {
     return inBefore;
   }
 
-  /** The replica was only slow: drops the hints that this node has stored for it. */
+  /**
+   * Handles an acknowledgement that arrived after the RPC timed out: drops the hints that this node stored for that replica, where that is
+   * safe.
+   */
   #onLateReply(owner: NodeId, reply: Reply): void {
     if (reply.kind !== 'stored' || reply.count !== this.#all.length) return;
     this.#copies.addReplica(owner, new Set(reply.refusals.map(({ index }) => index)));
@@ -431,8 +443,7 @@ class CoordinatedWrites {
   }
 
   /**
-   * Counts one RPC as finished. The last RPC may finish long after the clients were answered, and only then is no copy of these writes in
-   * flight.
+   * Marks one RPC as finished. The writes remain in flight until the last RPC finishes, which may be long after the clients were answered.
    */
   #doneWithOne(): void {
     this.#waiting--;
@@ -444,13 +455,14 @@ class CoordinatedWrites {
     return { wallMs, counter, actor };
   }
 
-  /** Answers a write that has too few acknowledgements, when no node is left to ask or the deadline has passed. */
+  /** Fails a write that has too few acknowledgements, because no node is left to try or the deadline has passed. */
   #giveUp(index: number, reason: 'missed' | 'deadline'): void {
     if (this.#isAnswered[index] === true) return;
     const acknowledged = this.#tallies.agreed(index);
     const { w: required, timeoutMs, holders, timestampAgeMs } = this.#batch;
     const overLimit = this.#overLimit?.get(index);
-    // A restarted write may have been stored by former owners, so it can't be reported as refused.
+    // Report a refusal only on the first attempt. A write that was restarted after a placement change may already be stored on former
+    // owners.
     if (overLimit?.owners === holders.owners.length && timestampAgeMs === 0) {
       this.#resolve(index, { kind: 'refused', code: 'LIMIT_EXCEEDED', message: overLimit.message });
       return;
@@ -459,8 +471,8 @@ class CoordinatedWrites {
     const code = this.#diskFull?.has(index) === true ? 'DISK_FULL' : 'QUORUM_NOT_MET';
     const usualAdvice =
       code === 'DISK_FULL'
-        ? 'The disk of a replica is full: delete keys, or give it more space.'
-        : `${acknowledged < required ? '' : 'Too few nodes could store a hint of it. '}Read the key, or write again.`;
+        ? 'The disk of a replica is full: delete keys, or add disk space.'
+        : `${acknowledged < required ? '' : 'Too few nodes could store a hint for the write. '}Read the key, or write again.`;
     const silence = this.#silenceAt(index, reason);
     const silent = silence.replicas.length === 0 ? '' : ` (no answer from ${silence.replicas.join(', ')})`;
     this.#resolve(index, {
@@ -474,7 +486,7 @@ class CoordinatedWrites {
         (silence.isTimeout ? `timed out: within ${limitText(timeoutMs)}, ` : '') +
         `${acknowledged} of the required ${required} replicas acknowledged the write${silent}; it may still take effect. ` +
         (this.#clockLags
-          ? "This node's clock lags behind the others: write through another node, and check NTP here."
+          ? "This node's clock is behind the other nodes' clocks: write through another node, and check NTP on this node."
           : (overLimit?.message ?? usualAdvice)),
     });
   }
@@ -486,7 +498,7 @@ class CoordinatedWrites {
     return { isTimeout: reason === 'deadline' || this.#hasTimedOut, replicas };
   }
 
-  /** Finishes a write by a consensus round, after the replicas refused it as a plain write (W6). */
+  /** Completes a write with a Paxos round, after the replicas refused it as a plain write (W6). */
   #agree(index: number): void {
     const write = this.#takeOver(index);
     if (write === undefined) return;
@@ -507,8 +519,7 @@ class CoordinatedWrites {
   }
 
   /**
-   * Marks a write as answered and returns it, so that only the caller answers its client; undefined if it was
-   * answered before.
+   * Marks a write as answered and returns it; the caller must then answer the client. Returns undefined if the write was already answered.
    */
   #takeOver(index: number): WriteRequest | undefined {
     const write = this.#batch.writes[index];
@@ -520,7 +531,7 @@ class CoordinatedWrites {
   }
 }
 
-/** The numbers below `length`. The list never changes, so all batches of one length share it. */
+/** The integers from 0 to `length - 1`. The list is immutable, so all batches of the same length share it. */
 function positions(length: number): readonly number[] {
   return (positionLists[length] ??= Array.from({ length }, (_, index) => index));
 }

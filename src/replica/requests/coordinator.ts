@@ -1,8 +1,8 @@
 /**
- * The coordinator of client requests, a role that every node has.
+ * The coordinator of client requests. Every node acts as a coordinator.
  *
- * Each request first passes admission control (`admission-gate.ts`), and its timeout runs from its arrival there. Queued requests that are
- * admitted in the same tick start together. `request-sender.ts` sends them to the replicas.
+ * Each request first passes admission control (admission-gate.ts), and its timeout includes the wait there. Queued requests that are
+ * admitted in the same event-loop tick start together. request-sender.ts sends them to the replicas.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -26,17 +26,17 @@ import { RequestSender, type EndOfRequest } from './request-sender.ts';
 import { Standstill } from './stall-detector.ts';
 import { problemWithKey, problemWithVersion, refusalOf, type Refusal } from './version-check.ts';
 
-/** A larger value is slow in any case, so its latency does not reflect the load. */
+/** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
 const typicalValueBytesMax = limits.sampledReplyBytesMax;
 const { keyBytesMax } = limits;
 
-/** The share of its timeout that a request may spend waiting for admission. */
+/** The fraction of its timeout that a request may spend waiting for admission. */
 const waitShare = 0.5;
 
 interface QueuedRequest<Request> {
   readonly request: Request;
   readonly refuse: (problem: Refusal) => void;
-  /** How many nodes must answer. */
+  /** The number of nodes that must reply. */
   readonly quorum: number;
 }
 
@@ -45,7 +45,7 @@ class RequestQueue<Request extends ClientRequest<never>> {
   /** Requests that were admitted and have not started yet, and the longest wait among them. */
   readonly admitted: Request[] = [];
   waitedMs = 0;
-  /** The requests that still wait, by client, in order of arrival. */
+  /** The requests that are still queued, by client, in order of arrival. */
   readonly #ofClients = new Map<Request['client'], QueuedRequest<Request>[]>();
 
   add(waiter: QueuedRequest<Request>): void {
@@ -55,8 +55,8 @@ class RequestQueue<Request extends ClientRequest<never>> {
   }
 
   /**
-   * Dequeues a request after the gate has decided. A client's last write to a key must win, whichever of its writes the gate chose. So an
-   * admission starts the client's oldest queued request for that key, and a refusal goes to its newest.
+   * Dequeues a request after the gate has admitted or refused one. The gate may reorder requests, but a client's last write to a key must
+   * win. So an admission applies to the client's oldest queued request for that key, and a refusal applies to the newest.
    */
   take(
     { request: { client, token } }: QueuedRequest<Request>,
@@ -76,7 +76,7 @@ export interface CoordinatorOptions {
   readonly nodeContext: NodeContext;
   readonly actor: string;
   readonly groupKeys: Pick<GroupKeys, 'has'>;
-  /** Takes over requests whose keys joined a key group while they waited here. */
+  /** Returns the handler for requests whose keys joined a key group while the requests were pending here. */
   readonly ofGroups: () => Pick<ClientRequests, 'get' | 'put'>;
 }
 
@@ -107,7 +107,7 @@ export class Coordinator implements ClientRequests {
     this.#refusals = refusalsOf(nodeContext.config.id);
   }
 
-  /** Client requests that are not answered yet. */
+  /** The number of client requests that have not been answered yet. */
   get inFlight(): number {
     return this.gate.inFlight + this.gate.queued + this.#longWrites.queued;
   }
@@ -119,7 +119,7 @@ export class Coordinator implements ClientRequests {
     );
   }
 
-  /** Reads as a part of a request that has already passed the gate. */
+  /** Performs reads on behalf of a request that has already been admitted, bypassing admission control. */
   readWithin(reads: readonly ReadRequest[]): void {
     this.#sender.sendReads(reads, 0, (read, outcome) => {
       if (outcome === undefined) this.#ofGroups().get([read]);
@@ -127,9 +127,9 @@ export class Coordinator implements ClientRequests {
     });
   }
 
-  /** If one client writes a key several times, the last write wins, even if earlier ones had to wait. */
+  /** Submits writes. If one client writes a key several times, its last write wins, even if its earlier writes were queued. */
   put(writes: readonly WriteRequest[]): void {
-    // Earlier writes get their timestamps first.
+    // Start the writes that were admitted earlier, so that they get the earlier timestamps.
     this.#beginAdmitted();
     this.#beginWrites(
       writes.filter((write) => this.#mayWrite(write)),
@@ -137,7 +137,10 @@ export class Coordinator implements ClientRequests {
     );
   }
 
-  /** Admits a request other than a plain read or write, or returns the refusal. After admission `gate.leave` must be called. */
+  /**
+   * Waits for the admission of a request other than a simple read or write. Returns the refusal, or undefined if the request was admitted.
+   * After admission, `gate.leave` must be called.
+   */
   async enter(options: {
     readonly client: WaitingClient | undefined;
     readonly waitMsMax: number;
@@ -168,7 +171,7 @@ export class Coordinator implements ClientRequests {
     this.#sender.moveTo(nodeContext);
   }
 
-  /** Reads one page of all keys. `own` serves the scan's requests to this node. */
+  /** Reads one page of a cluster-wide scan. `own` serves the scan requests that are addressed to this node. */
   async scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
@@ -203,7 +206,7 @@ export class Coordinator implements ClientRequests {
     return false;
   }
 
-  /** Returns true if a write begins now, like `#mayRead`. */
+  /** Returns true if the write starts now. Otherwise it has been refused or queued. */
   #mayWrite(write: WriteRequest): boolean {
     const { config } = this.#nodeContext;
     const w = write.options?.w ?? config.quorum.w;
@@ -219,7 +222,7 @@ export class Coordinator implements ClientRequests {
     return false;
   }
 
-  /** Queues a large write after earlier large writes. */
+  /** Queues a large write behind earlier large writes. */
   #waitWithLong(waiter: QueuedRequest<WriteRequest>): void {
     const { request: write, refuse } = waiter;
     const { length } = write.value;
@@ -236,7 +239,7 @@ export class Coordinator implements ClientRequests {
     });
   }
 
-  /** Why this node can't start the request, regardless of its load; undefined if it can. */
+  /** Returns the reason why this node must refuse the request regardless of its load, or undefined if there is none. */
   problemWith(
     request: Pick<TokenKey, 'keyLength'>,
     quorum: number,
@@ -246,7 +249,7 @@ export class Coordinator implements ClientRequests {
     if (this.#stopping) return this.#refusals.stopping;
     if (request.keyLength === 0) return { code: 'MISSING_KEY', message: 'missing key' };
     if (request.keyLength > keyBytesMax) {
-      return { code: 'KEY_TOO_LARGE', message: `a key has at most ${keyBytesMax} bytes` };
+      return { code: 'KEY_TOO_LARGE', message: `the key exceeds the limit of ${keyBytesMax} bytes` };
     }
     if (!Number.isInteger(quorum) || quorum < 1 || quorum > n) {
       return { code: 'BAD_REQUEST', message: `${name} must be a whole number from 1 to ${n}` };
@@ -258,12 +261,12 @@ export class Coordinator implements ClientRequests {
     return reason === 'no-peers' ? this.#withoutPeers : this.#refusals[reason];
   }
 
-  /** The refusal of a node that has reached too few peers since it started. */
+  /** The error to return when this node has reached too few peers since it started. */
   get #withoutPeers(): Refusal {
     const { config, isUp } = this.#nodeContext;
     const missing = config.members.map(({ id }) => id).filter((id) => !isUp(id));
     const who = missing.length === 0 ? 'enough other nodes' : missing.join(', ');
-    const message = `${config.id} has not reached ${who} since its start; nothing was done. Ask another node, or start the missing ones`;
+    const message = `${config.id} has not reached ${who} since it started; the request was not executed. Try another node, or start the missing nodes`;
     return { code: 'NOT_READY', message };
   }
 
@@ -319,7 +322,9 @@ export class Coordinator implements ClientRequests {
     });
   }
 
-  /** Picks one value for a plain read of a key that has siblings. The record still has all of them. */
+  /**
+   * If the key has siblings (concurrent values), picks one of them as the result of an ordinary read. The record still has all siblings.
+   */
   #shown(outcome: ReadOutcome): ReadOutcome {
     if (outcome.kind !== 'found' || outcome.record === undefined || !holdsSiblings(outcome.record))
       return outcome;
@@ -338,7 +343,8 @@ export class Coordinator implements ClientRequests {
       if (outcome === undefined) this.#ofGroups().put([write]);
     };
     const reserved = this.#nodeContext.nodeClock.reserve();
-    // Check for a process stall after the clock's upper bound is saved, since the process may stall during that save too.
+    // Check for a process stall only after the clock's upper bound has been persisted, since the process may also stall during that disk
+    // write.
     const ready =
       reserved === undefined ? this.standstill.endsRead() : reserved.then(() => this.standstill.endsRead());
     if (ready === undefined && this.#unstamped === undefined) {
@@ -363,8 +369,8 @@ export class Coordinator implements ClientRequests {
   }
 
   /**
-   * Returns the function that finishes each request of a batch: it leaves the gate and delivers the outcome, if there is one. If the batch
-   * is sampled, `durationsOf` selects the histogram for its latency.
+   * Returns the callback that finishes each request of a batch. The callback releases the request's admission slot and delivers the
+   * outcome, if there is one. If the batch is sampled, `durationsOf` selects the histogram for its latency.
    */
   #endOf<Outcome>(
     isTypical: (outcome: Outcome) => boolean,
@@ -385,20 +391,20 @@ export class Coordinator implements ClientRequests {
   }
 }
 
-/** The refusals of admission control. Each names the node, and says that nothing was done and what to do. */
+/** The errors that admission control returns to clients, by refusal reason. */
 function refusalsOf(node: NodeId): Readonly<Record<Exclude<RefusalReason, 'no-peers'>, Refusal>> {
-  const advice = 'Ask another node, or try again later, with backoff';
+  const advice = 'Try another node, or retry later with backoff';
   return {
     'too-late': {
       code: 'OVERLOADED',
-      message: `${node} is overloaded: the request waited too long in the queue, and nothing was done. ${advice}`,
+      message: `${node} is overloaded: the request waited too long in the queue and was not executed. ${advice}`,
     },
     full: {
       code: 'OVERLOADED',
-      message: `${node} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), and nothing was done. ${advice}`,
+      message: `${node} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), so the request was not executed. ${advice}`,
     },
-    'client-gone': { code: 'OVERLOADED', message: 'the client disconnected; nothing was done' },
-    stopping: { code: 'STOPPING', message: `${node} is stopping; ask another node` },
+    'client-gone': { code: 'OVERLOADED', message: 'the client disconnected; the request was not executed' },
+    stopping: { code: 'STOPPING', message: `${node} is stopping; try another node` },
   };
 }
 

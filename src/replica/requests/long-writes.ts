@@ -1,9 +1,9 @@
 /**
  * A FIFO queue that limits the bytes of large writes in flight.
  *
- * A dozen large writes at once would fill the queues of disks and peers. All would time out, and no client could tell which writes were
- * stored. So they wait before they get a timestamp, and their timeout runs from their admission. They may wait longer than other requests,
- * but the wait is short compared with the upload of their values.
+ * A dozen concurrent large writes would fill the disk and peer queues. They would all time out, and no client could tell which writes were
+ * stored. So large writes wait here before they get a timestamp, and their timeout starts when they are admitted. They may wait longer than
+ * other requests, but the wait is short compared with the time to upload their values.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -41,7 +41,7 @@ export class LongWrites {
     return this.#queue.length;
   }
 
-  /** Queues a write, which may be admitted during the call. After `begin` the write must call `leave` once. */
+  /** Queues a write, which may be admitted before this call returns. After `begin` has been called, the caller must call `leave` once. */
   enter({ value, client, options }: WriteRequest, callbacks: AdmissionCallbacks): void {
     const waitMsMax = options?.timeoutMs ?? replicaLimits.longWriteWaitMsMax;
     const untilMs = this.#clock.monotonicNow() + waitMsMax;

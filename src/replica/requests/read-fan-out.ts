@@ -1,9 +1,9 @@
 /**
- * Sends a batch of reads to nodes: first to as many as must reply, then to another node for each failure, and to one more when replies are
- * overdue.
+ * Sends a batch of reads to nodes. It first queries as many nodes as the quorum needs. It queries one more node after each failure, and
+ * also when a reply is overdue (a hedged request).
  *
- * Overdue replies are hedged within the budget of hedge-pacing.ts. Replacing a replica that has become suspect or has gone down does not
- * use that budget. Each replica is asked at most once, so a batch costs at most N RPCs.
+ * Hedged requests are limited by the budget in hedge-pacing.ts. Querying another node in place of a replica that is down, or suspected to
+ * be down, does not use that budget. Each replica is queried at most once, so a batch costs at most N RPCs.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -14,7 +14,7 @@ import type { HeldRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
 import type { NodeContext } from '../node-context.ts';
 
-/** On average, one of this many batches asks all N nodes, so that replicas outside the quorum are compared too. */
+/** On average, one in this many batches queries all N nodes, so that replicas outside the quorum are compared too. */
 const askAllOneIn = 32;
 
 export type Want = 'records' | 'fingerprints';
@@ -22,21 +22,23 @@ export type Want = 'records' | 'fingerprints';
 interface AskedNode {
   readonly node: NodeId;
   readonly sentAtMs: number;
-  /** False for a probe: no read waits for it. */
+  /** False for a probe, which only tests whether a slow or suspect node has recovered. No read waits for a probe. */
   readonly isNeeded: boolean;
 }
 
 export interface FanOutOptions {
   readonly keys: readonly TokenKey[];
-  /** The nodes to ask, best first. */
+  /** The nodes to query, in order of preference. */
   readonly nodes: readonly NodeId[];
-  /** Asks only as many nodes as must reply, and more only to replace a failed or late node. */
+  /** If true, the batch queries only as many nodes as the quorum needs, plus replacements for nodes that fail or are late. */
   readonly asksFew?: boolean;
   /** The deadline of the reads, in monotonic time. */
   readonly deadlineMs: number;
-  /** Whether to ask additional nodes for records or for fingerprints. */
+  /** Returns the data to request from an additional node: full records, or only their fingerprints (digests). */
   readonly nextWant: () => Want;
-  /** Called once for each RPC, after it has stopped counting as outstanding. `answer` is undefined if the node gave no usable reply. */
+  /**
+   * Called once for each RPC, after it has been removed from the outstanding RPCs. `answer` is undefined if the node gave no usable reply.
+   */
   readonly onAnswer: (from: NodeId, answer: HeldRecords | Fingerprints | undefined) => void;
   readonly onDeadline: () => void;
 }
@@ -44,7 +46,7 @@ export interface FanOutOptions {
 export class ReadFanOut {
   readonly #nodeContext: NodeContext;
   readonly #options: FanOutOptions;
-  /** Nodes that have not been asked yet, best first. */
+  /** Nodes that have not been queried yet, in order of preference. */
   #reserve: readonly NodeId[];
   #waiting: AskedNode[] = [];
   #cancelTimer: CancelTimer = () => undefined;
@@ -55,14 +57,14 @@ export class ReadFanOut {
     this.#reserve = options.nodes;
   }
 
-  /** True when no node is left that could answer. */
+  /** True once every node has been queried and no reply is outstanding. */
   get isExhausted(): boolean {
     return this.#waiting.length === 0 && this.#reserve.length === 0;
   }
 
   /**
-   * Asks one node for the records, and enough other nodes to make `required`. Occasionally asks all nodes, unless `asksFew` is set. Also
-   * probes a suspect node if a probe is due.
+   * Queries `required` nodes: the first for the records, and the others for `wantOfOthers`. Occasionally queries all nodes, unless
+   * `asksFew` is set. Also probes a suspect node if a probe is due.
    */
   start(required: number, wantOfOthers: Want): void {
     const { random, suspicion, clock, hedging } = this.#nodeContext;
@@ -71,7 +73,7 @@ export class ReadFanOut {
     const asked = asksAll ? nodes : nodes.slice(0, required);
     this.#reserve = nodes.slice(asked.length);
     this.#lookAfter(hedging.startRead());
-    // Register all asked nodes before any reply can arrive, or the first reply would look like the last.
+    // Register all queried nodes before any reply can arrive. Otherwise the first reply would be mistaken for the last outstanding reply.
     this.#note(asked, true);
     if (suspicion.anyDemoted) {
       const nowMs = clock.monotonicNow();
@@ -82,12 +84,12 @@ export class ReadFanOut {
         this.#send([probe], wantOfOthers);
       }
     }
-    // Ask the peers first, because this node's own reply is synchronous.
+    // Send to the peers first, because the first node may be this node, whose read is synchronous.
     this.#send(asked.slice(1), wantOfOthers);
     this.#send(asked.slice(0, 1), 'records');
   }
 
-  /** Asks the best node that was not asked yet, if there is one. */
+  /** Queries the most preferred node that has not been queried yet, if any. */
   askNext(): void {
     const next = this.#reserve.slice(0, 1);
     this.#reserve = this.#reserve.slice(1);
@@ -95,7 +97,7 @@ export class ReadFanOut {
     this.#send(next, this.#options.nextWant());
   }
 
-  /** Stops watching for overdue replies, because the reads are done. */
+  /** Stops checking for overdue replies. Call it once the reads have finished. */
   stop(): void {
     this.#cancelTimer();
   }
@@ -113,7 +115,7 @@ export class ReadFanOut {
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
     const tokens = want === 'fingerprints' ? tokenList(keys) : [];
     if (peers.length > 0) {
-      // A node that is asked later has less time, because the deadline is fixed.
+      // The deadline is fixed, so a node that is queried later gets a shorter timeout.
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicNow()));
       const request =
         want === 'records'
@@ -147,7 +149,7 @@ export class ReadFanOut {
     this.#cancelTimer = clock.startTimer(Math.max(0, dueAtMs - nowMs), () => this.#look(dueAtMs));
   }
 
-  /** Checks for overdue replies, and asks another node if that is allowed. */
+  /** Checks for overdue replies, and queries another node if that is allowed. */
   #look(dueAtMs: number): void {
     const { clock, hedging, suspicion } = this.#nodeContext;
     const nowMs = clock.monotonicNow();
@@ -156,13 +158,13 @@ export class ReadFanOut {
       return;
     }
     this.#lookAfter(hedging.nextLookMs);
-    // If this node stalled, replies may be waiting unread, so no peer counts as late.
+    // If this node stalled, replies may be waiting unread, so no peer is considered late.
     if (suspicion.timerFired({ dueAtMs, nowMs })) return;
     for (const { node, sentAtMs } of this.#waiting) suspicion.waitedFor(node, { sentAtMs, nowMs });
     if (this.#reserve.length > 0 && this.#mayAskAnother()) this.askNext();
   }
 
-  /** True if one more node may be asked while replies are outstanding. */
+  /** True if one more node may be queried while replies are outstanding. */
   #mayAskAnother(): boolean {
     const { suspicion, isUp, hedging, observer } = this.#nodeContext;
     // A node that is suspect or down is unlikely to reply soon, so replacing it does not use the hedge budget.

@@ -1,10 +1,10 @@
 /**
- * Reads one key whose replicas differ, or are unsure because they may have lost writes: fetches and merges the versions that R of them
- * hold.
+ * Reads one key by fetching and merging the versions that R replicas hold. Used when the replicas differ, or when a replica reports that it
+ * is "unsure" because it may have lost writes.
  *
- * Reads are monotonic (P5 in docs/internals/consensus.md). If fewer than R of the replying nodes hold the newest version, it is written
- * back before the client sees it, so a later read can't miss it (Attiya, Bar-Noy, Dolev 1995). Other lagging replicas are repaired after
- * the answer.
+ * Reads are monotonic (P5 in docs/internals/consensus.md). If fewer than R of the replying nodes hold the newest version, that version is
+ * written back before the client sees it, so a later read can't miss it (Attiya, Bar-Noy, Dolev 1995). Other lagging replicas are repaired
+ * after the client has been answered.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -24,16 +24,16 @@ import type { ReadOutcome } from './request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
 import type { ReadRepair } from '../repair/read-repair.ts';
 
-/** The delay before a read is repeated after a replica has refused its version as stale. */
+/** The delay before a read is retried after a replica has refused the write-back as stale. */
 const pastPauseMs = 10;
 
 interface ReadQuestion {
   readonly key: TokenKey;
-  /** The nodes to ask, best first. */
+  /** The nodes to query, in order of preference. */
   readonly nodes: readonly NodeId[];
   readonly holders: Holders;
   readonly r: number;
-  /** True if only replicas count, not hints. */
+  /** True for a strict quorum: only replicas count toward R, not nodes that store hints. */
   readonly strict: boolean;
   /** The timeout of the read, and its deadline in monotonic time. */
   readonly timeoutMs: number;
@@ -49,12 +49,13 @@ export async function reconcileRead(
   for (;;) {
     const outcome = await new ReconciledRead(nodeContext, readRepair, question).run();
     if (outcome === 'past') {
-      // Only some replicas know yet that the key was evicted from its cache. The others will learn it shortly.
+      // In a cache, the key has been evicted on some replicas but not yet on the others. Wait for them to catch up.
       await sleep(clock, pastPauseMs);
       continue;
     }
     if (outcome !== 'promised') return outcome;
-    // A Paxos promise blocks the write-back. Run a round that rewrites the value, to decide which version is chosen, then read again (P5).
+    // A Paxos promise blocks the write-back. Run a Paxos round that rewrites the value, which decides the winning version. Then read again
+    // (P5).
     const leftMs = question.deadlineMs - clock.monotonicNow();
     if (leftMs <= 0 || !(await agreement.settle(question.key, leftMs))) {
       return unavailable({ answered: 0, required: question.r, withinMs: question.timeoutMs });
@@ -68,14 +69,14 @@ class ReconciledRead {
   readonly #question: ReadQuestion;
   readonly #tally: ReadTally;
   readonly #fanOut: ReadFanOut;
-  /** The record that each node sent, and the newest of them. */
+  /** The record that each node sent, and the newest of these records. */
   readonly #held = new Map<NodeId, StoredRecord>();
   #newest: StoredRecord | undefined;
   /** The number of replies so far, including failures. */
   #heard = 0;
   #expired = false;
   #hasMetPromise = false;
-  /** A replica has refused a version as stale. */
+  /** True once a replica has refused a write-back as stale. */
   #hasPast = false;
   #settled = false;
   #wake: () => void = () => undefined;
@@ -86,7 +87,7 @@ class ReconciledRead {
     this.#question = question;
     const { r, holders, strict, nodes } = question;
     this.#tally = new ReadTally(r, holders, strict);
-    // The key's pending owners, including any that came up after the nodes were chosen.
+    // Also query the key's pending owners (new replicas during a rebalance), even if they came up after `nodes` was chosen.
     const others = holders.after.filter((owner) => !nodes.includes(owner) && nodeContext.isUp(owner));
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: [question.key],
@@ -102,12 +103,15 @@ class ReconciledRead {
   }
 
   /**
-   * `promised`: a replica refused the write-back because it has promised a higher ballot. `past`: a replica refused a version as stale, and
-   * too few replies remain after discarding those that carried it.
+   * Resolves to the read's outcome, or to a reason to retry:
+   *
+   * - `promised`: a replica refused the write-back because it has promised a higher ballot.
+   * - `past`: a replica refused a version as stale, and too few replies remain once the replies with that version are discarded.
    */
   async run(): Promise<ReadOutcome | 'promised' | 'past'> {
     const { r, holders } = this.#question;
-    // While a key moves, both its former and its new owners must reply, and the first R nodes are rarely enough for both.
+    // During a rebalance, query all nodes. The read needs a quorum of both the former and the new owners, which the first R nodes rarely
+    // provide.
     this.#fanOut.start(holders.isMoving ? Number.POSITIVE_INFINITY : r, 'records');
     const outcome = await this.#resolveQuorum();
     this.#settled = true;
@@ -119,7 +123,7 @@ class ReconciledRead {
     return outcome;
   }
 
-  /** Collects replies and writes back until R nodes hold the newest version, or the deadline passes. */
+  /** Collects replies and writes the newest version back to lagging replicas, until R nodes hold it or the deadline passes. */
   async #resolveQuorum(): Promise<ReadOutcome | 'promised' | 'past'> {
     for (;;) {
       while (!this.#tally.enough && !this.#fanOut.isExhausted && !this.#expired) await this.#nextAnswer();
@@ -146,7 +150,7 @@ class ReconciledRead {
     const { key } = this.#question;
     const [record] = answer.records;
     if (record !== undefined) {
-      // Refuses a version from the far future, as everywhere: adopting it would make later writes lose to it.
+      // Refuse a version whose timestamp is far in the future: if it were adopted, later writes would lose to it.
       if (!nodeClock.observe(record)) {
         observer.count('clock.refused');
         return false;
@@ -177,7 +181,7 @@ class ReconciledRead {
     let waiting = laggards.length;
     let isPast = false;
     observer.count('reads.written-back');
-    // A lagging replica may first have to fetch most of a large value, so ask another replica meanwhile.
+    // To store a large value, a lagging replica may first have to fetch most of it, so query another replica in the meantime.
     if (record.isTree) this.#fanOut.askNext();
     sendRecords(this.#nodeContext, {
       run: runOf([record], checksum),
@@ -202,18 +206,19 @@ class ReconciledRead {
     }
     if (this.#tally.agreeing >= this.#tally.required) return true;
     if (this.#expired || this.#hasMetPromise) return false;
-    // A node that has replied meanwhile may hold this version or a newer one, or can be updated next.
+    // Try again if another node has replied in the meantime. It may already hold this version or a newer one; if not, it gets the next
+    // write-back.
     if (this.#heard > heard) return true;
     this.#fanOut.askNext();
-    // No node is left to ask, but one that was asked may still answer.
+    // Give up only if no node is left to query and no reply is outstanding.
     if (this.#fanOut.isExhausted) return false;
     await this.#until(() => this.#heard > heard);
     return true;
   }
 
   /**
-   * Drops a version that a replica refused as stale: that replica has purged the tombstone that superseded it. So the version counts as
-   * deleted.
+   * Discards a version that a replica refused as stale. The refusal means that the version was deleted and that the replica has already
+   * purged the tombstone.
    */
   #discard(past: StoredRecord): void {
     this.#nodeContext.observer.count('reads.past-versions');
@@ -259,11 +264,11 @@ class ReconciledRead {
   }
 }
 
-/** The outcome of a read that too few replicas answered, or too few with the newest version. */
+/** The outcome of a read for which too few replicas replied, or too few confirmed the newest version. */
 export function unavailable(reads: {
   readonly answered: number;
   readonly required: number;
-  /** Undefined if no node was left to answer. */
+  /** The timeout that expired; undefined if the read failed earlier because no node was left to query. */
   readonly withinMs: number | undefined;
 }): ReadOutcome {
   const { answered, required, withinMs } = reads;

@@ -1,10 +1,10 @@
 /**
- * The replica's side of reads. Returns records to a coordinator that answers a client, and fingerprints to a coordinator that only compares
+ * The replica side of reads. A coordinator requests either full records, to answer its client, or fingerprints (digests), to compare
  * versions.
  *
- * The node "vouches" for an answer if the answer is authoritative: the key is in a partition that this node owns and in which it has lost
- * no acknowledged write, or the node stores a hint for the key. Other records are returned too, but marked as unsure. It sends only
- * fingerprints that it vouches for; for other keys the coordinator asks for the record.
+ * This node "vouches" for a result if the result is authoritative. That is the case if the node owns the key's partition and has lost no
+ * acknowledged write in it, or if the node stores a hint for the key. A record that the node does not vouch for is still returned, but is
+ * marked as unsure. A fingerprint that it does not vouch for is withheld, and the coordinator then requests the record.
  */
 
 import { copyShort } from '../../core/bytes.ts';
@@ -17,14 +17,14 @@ import { partitionOfHigh } from '../../core/ring/token.ts';
 import type { HeldRecords } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 
-/** The empty set of unsure positions, which nearly all replies share. */
+/** The empty set of unsure key indexes, shared by nearly all replies. */
 const noPositions: ReadonlySet<number> = new Set();
 
 export interface ReplicaReadsOptions {
   readonly store: Pick<Store, 'get' | 'fingerprints' | 'findHinted' | 'cutoffFor'>;
   readonly partitions: number;
   readonly owns: (partition: number) => boolean;
-  /** True if this node still has every write that it acknowledged in a partition that it owns. */
+  /** True if this node still has every write that it acknowledged in the given partition, which it must own. */
   readonly vouchesFor: (partition: number) => boolean;
   /** Called with the error of each failed read. */
   readonly onRefused: (error: unknown) => void;
@@ -72,7 +72,10 @@ export class ReplicaReads {
     return Promise.all(waits).then(() => ({ records, unsure: unsure ?? noPositions }));
   }
 
-  /** Reads records for a peer. Records that don't fit in one reply are omitted, and the peer asks for each of them separately. */
+  /**
+   * Reads records for a peer. Records that don't fit in one reply are omitted and marked as unsure, and the peer then requests each of them
+   * separately.
+   */
   recordsForPeer(keys: readonly TokenKey[]): MaybePromise<HeldRecords> {
     const held = this.records(keys);
     return held instanceof Promise ? held.then(withinOneMessage) : withinOneMessage(held);
@@ -80,7 +83,8 @@ export class ReplicaReads {
 
   /** The fingerprints for a list of tokens, each given as two 32-bit words. Never throws or rejects. */
   fingerprints(tokens: readonly number[]): MaybePromise<Fingerprints> {
-    // Check before reading the store: if the node starts to vouch during the read, the result may still predate that.
+    // Check authority before reading the store. If the node became authoritative during the read, the result could still be from before
+    // that point.
     const isVouched = this.#vouchedAmong(tokens);
     const held = this.#options.store.fingerprints(tokens);
     if (!(held instanceof Promise)) return onlyVouched(held, isVouched);
@@ -112,9 +116,9 @@ export class ReplicaReads {
     const { token } = key;
     const partition = partitionOfHigh(token.high, partitions);
     if (!owns(partition)) {
-      // A fallback without a hint can't answer "not found": the replicas may hold a value.
+      // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
       return store.findHinted(keyOf(key), token).then((hinted) => {
-        // A hint is kept until it is replayed, even if its version has been evicted from its cache. Ignore such a hint.
+        // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
         if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
         doubt(at);
         return undefined;
@@ -127,7 +131,7 @@ export class ReplicaReads {
   }
 }
 
-/** Keeps the records that fit in one reply. A single record is sent whatever its size. */
+/** Omits the records that don't fit in one reply, and marks them as unsure. If only one key was requested, its record is always sent. */
 function withinOneMessage({ records, unsure }: HeldRecords): HeldRecords {
   let bytes = 0;
   const leftOut = new Set(unsure);
@@ -140,7 +144,7 @@ function withinOneMessage({ records, unsure }: HeldRecords): HeldRecords {
   return leftOut.size === unsure.size ? { records, unsure } : { records: fitting, unsure: leftOut };
 }
 
-/** Marks versions as unsure where this node does not vouch for them. */
+/** Replaces each fingerprint that this node does not vouch for with "unsure". */
 function onlyVouched(held: Fingerprints, isVouched: readonly boolean[] | undefined): Fingerprints {
   if (isVouched === undefined) return held;
   const vouched = new Fingerprints();
@@ -151,17 +155,20 @@ function onlyVouched(held: Fingerprints, isVouched: readonly boolean[] | undefin
   return vouched;
 }
 
-/** Longer keys are not copied into a reusable buffer: copying them costs as much as creating a view. */
+/**
+ * The maximum length of a key that is copied into a reusable buffer. Copying a longer key costs as much as creating a `Uint8Array` view of
+ * it.
+ */
 const lentBytesMax = 64;
 
 /**
- * Reusable key buffers for a store that does not retain its keys. Creating a view of a key costs more than finding the key in memory. Keys
- * have few distinct lengths, so there is one buffer for each length.
+ * Reusable buffers for passing keys to the store, which does not retain them. They avoid creating a `Uint8Array` view of each key, which
+ * costs more than the in-memory lookup itself. Keys have few distinct lengths, so there is one buffer for each length.
  */
 class KeyScratch {
   readonly #byLength: (Uint8Array | undefined)[] = [];
 
-  /** Returns the key. It is valid until the next call, unless `giveAway` is called first. */
+  /** Returns the key's bytes. They are valid only until the next call, unless `giveAway` is called first. */
   lend(key: KeyBytes): Uint8Array {
     const { source, keyStart, keyLength } = key;
     if (keyLength > lentBytesMax) return keyOf(key);
@@ -170,7 +177,7 @@ class KeyScratch {
     return copy;
   }
 
-  /** Leaves the last lent buffer to the caller, who still needs it. */
+  /** Transfers ownership of the last lent buffer to the caller, so that it is not reused. */
   giveAway({ keyLength }: KeyBytes): void {
     if (keyLength <= lentBytesMax) this.#byLength[keyLength] = undefined;
   }

@@ -1,8 +1,8 @@
 /**
  * Batches keys that go to the same nodes, so that they share RPCs, and caches their routes.
  *
- * The route of a read depends on the partition of its key, and on which nodes are up and fast. That rarely changes, so each partition's
- * route is cached until it does. A write goes to all replicas, up or down.
+ * The route of a read depends on its key's partition, and on which nodes are up and fast. Node states rarely change, so each partition's
+ * route is cached until they do. A write goes to all replicas, up or down.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -18,16 +18,17 @@ import { planRead } from './routing.ts';
 /** Destructured once, because these limits are checked for every key. */
 const { keysAtOnceMax } = limits;
 const { keysAtOnceBytesMax } = replicaLimits;
-/** Routes are cached for at most this many views. A view is the state (down, or a rank) of every member. */
+/** Routes are cached for at most this many views. A view is the state of all members: whether each is down, or else its speed rank. */
 const viewsMax = 32;
 
-/** The nodes to ask for some partitions. Equal routes are the same object until a node's state changes. */
+/** The nodes to query for one or more partitions. Partitions with equal routes share one object, until a node's state changes. */
 export interface Route {
   /**
-   * The orders in which to ask the nodes, best first. Batches of reads use them round-robin, to spread the load over equally good nodes.
+   * Alternative orders in which to query the nodes, each with the most preferred node first. Batches of reads use these orders round-robin,
+   * to spread the load over equally ranked nodes.
    */
   readonly orders: readonly (readonly NodeId[])[];
-  /** The order that was used last. */
+  /** The index in `orders` that was used last. */
   rotation: number;
   readonly holders: Holders;
 }
@@ -38,7 +39,7 @@ export type RouteView = Pick<NodeContext, 'placement' | 'isUp'> & {
   readonly suspicion: Pick<NodeContext['suspicion'], 'rank'>;
 };
 
-/** The routes for one state of all members. */
+/** The routes for one view of the members' states. */
 class PlannedRoutes {
   readonly ofPartition: Route[] = [];
   readonly byNodes = new Map<string, Route>();
@@ -64,7 +65,7 @@ export class RequestRoutes {
     this.#members = seen.config.members.map(({ id }) => id);
   }
 
-  /** Refreshes which nodes are up and how fast they are. Call it before routing the reads of a tick. */
+  /** Refreshes which nodes are up and how fast they are. Call it before routing the reads of each event-loop tick. */
   look(): void {
     const { isUp, suspicion } = this.#seen;
     let isAsBefore = true;
@@ -92,15 +93,15 @@ export class RequestRoutes {
     return this.#holdersOf(partitionOf(token, this.#seen.placement.partitions));
   }
 
-  /** The order of nodes for the next batch of reads. */
+  /** Returns the order in which the next batch of reads should query the nodes. */
   takeOrder(route: Route): readonly NodeId[] {
     route.rotation = (route.rotation + 1) % route.orders.length;
     return route.orders[route.rotation] ?? route.holders.owners;
   }
 
   /**
-   * Lists replicas in member order, not in the partition's preference order. Otherwise keys with the same replicas would need two RPCs to
-   * each node instead of one.
+   * The replicas of a partition, in member order rather than preference order. Otherwise two partitions with the same replicas in different
+   * orders could not share a batch, and would need separate RPCs.
    */
   #holdersOf(partition: number): Holders {
     const known = this.#holders[partition];
@@ -142,7 +143,7 @@ export class RequestRoutes {
     return route;
   }
 
-  /** If this node is first, it stays first. Other replicas of equal rank are rotated. */
+  /** Builds the alternative query orders by rotating the best-ranked replicas. If this node is first, it stays first in every order. */
   #orders(
     nodes: readonly NodeId[],
     owners: readonly NodeId[],
@@ -168,7 +169,7 @@ export class RequestRoutes {
   }
 }
 
-/** The replicas that a read asks. During a move, replicas that will still own the partition afterwards come first. */
+/** The replicas that a read queries. During a rebalance, replicas that will still own the partition afterwards come first. */
 function askingOrder({ before, after }: Holders): readonly NodeId[] {
   return [
     ...before.filter((owner) => after.includes(owner)),
@@ -177,8 +178,8 @@ function askingOrder({ before, after }: Holders): readonly NodeId[] {
 }
 
 /**
- * Ranks remaining owners before departing owners, even before this node: the reply of a departing owner says nothing about the new owners,
- * so the read would have to ask all of them.
+ * Lowers the rank of an owner that is losing the partition in a rebalance, even if that owner is this node. Its reply does not count toward
+ * the quorum of the new owners, so the read would have to query all the new owners too.
  */
 function rankIn({ after }: Holders, node: NodeId, rank: PeerRank): PeerRank {
   return after.includes(node) || rank === 2 ? rank : 1;
@@ -190,15 +191,15 @@ interface Group<Target, Item> {
   bytes: number;
 }
 
-/** Groups items by target, and splits groups to fit one RPC. A larger item is sent alone. */
+/** Groups items by target, and splits each group so that it fits one RPC. An item that exceeds the RPC size limit is sent alone. */
 export class RequestGroups<Target, Item> {
-  /** All groups except the latest; nearly always there are none. */
+  /** All groups except `#latest`. There are usually none. */
   #others: Map<Target, Group<Target, Item>> | undefined;
-  /** The group of the last item, and nearly always also of the next one. */
+  /** The group of the most recently added item. The next item nearly always belongs to the same group. */
   #latest: Group<Target, Item> | undefined;
   readonly #onGroup: (target: Target, items: readonly Item[]) => void;
 
-  /** `onGroup` gets each group once, when it is full or at `finish`. */
+  /** `onGroup` is called once for each group, when the group is full or on `finish`. */
   constructor(onGroup: (target: Target, items: readonly Item[]) => void) {
     this.#onGroup = onGroup;
   }
@@ -222,7 +223,7 @@ export class RequestGroups<Target, Item> {
     }
   }
 
-  /** Hands out the remaining groups. */
+  /** Passes the remaining groups to `onGroup`. */
   finish(): void {
     const [others, latest] = [this.#others, this.#latest];
     this.#others = undefined;

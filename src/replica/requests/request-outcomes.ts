@@ -1,7 +1,8 @@
 /**
  * The types of clients' reads, writes and scans, and of their outcomes.
  *
- * A write that missed its quorum is `unknown`, because some replicas may have it. `refused` means that it was certainly applied nowhere.
+ * A write that missed its quorum is `unknown`, because some replicas may have it. A write is `refused` only if it is certain that no
+ * replica applied it.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -13,42 +14,42 @@ import type { Token } from '../../core/ring/token.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { WaitingClient } from './admission-gate.ts';
 
-/** Per-request overrides of the configured quorum; `r` and `w` between 1 and N. */
+/** Per-request overrides of the cluster's settings. `r` and `w` must be between 1 and N. */
 export interface RequestOptions {
   readonly r?: number | undefined;
   readonly w?: number;
-  /** Under `strict` only replicas count; under `sloppy` nodes that store a hint count too. */
+  /** With `strict`, only replicas count toward the quorum. With `sloppy`, nodes that store a hint count too. */
   readonly quorumMode?: NodeConfig['quorumMode'];
   readonly timeoutMs?: number | undefined;
   /** The newest version of this key that the client has seen. The write gets a later timestamp. */
   readonly context?: Dot | undefined;
   /**
-   * The version under which this content was originally written, here or in another cluster. The write gets a timestamp some seconds in the
-   * past, and loses to all later writes (core/record/former-dot.ts). `context` is the version that it replaces.
+   * For imported data: the version id of the original write, in this or another cluster. The new write gets a timestamp some seconds in the
+   * past, and loses to all later writes (core/record/former-dot.ts). `context` is then the version that the write replaces.
    */
   readonly writtenAs?: Dot | undefined;
   /** Called with the dot (version id) of a write before its value is encoded, so the callback may still modify the value. */
   readonly onStamped?: (dot: Dot) => void;
   /** The waiting client. If it disconnects while its request is queued, the request is dropped. */
   readonly client?: WaitingClient | undefined;
-  /** Reads the record with this name, even if the key's value is stored in the record of its key group. */
+  /** If set, reads the record that is stored under this exact key, even if the key has joined a key group and its value is stored there. */
   readonly ofRecord?: true;
 }
 
 export interface PutRequest extends RequestOptions {
   readonly key: Uint8Array;
-  /** Must not change after the call. */
+  /** The value. Its bytes must not be modified after the request is submitted. */
   readonly value: Uint8Array;
   readonly contentType?: string | undefined;
-  /** Wall milliseconds from which the version counts as deleted. */
+  /** The expiry time, in wall-clock milliseconds. */
   readonly expiresAtMs?: number | undefined;
 }
 
 /** Why a write missed its quorum. */
 export interface Silence {
-  /** False if the write failed before its timeout, because too few replicas were left to ask. */
+  /** True if the write timed out. False if it failed earlier, because too few replicas were left to try. */
   readonly isTimeout: boolean;
-  /** The replicas that did not answer. */
+  /** The replicas that did not reply. */
   readonly replicas: readonly NodeId[];
 }
 
@@ -61,7 +62,7 @@ export type WriteOutcome =
       readonly required: number;
     }
   | {
-      /** Some replicas may have the write, and it may win later. */
+      /** Some replicas may have stored the write, so it may still take effect. */
       readonly kind: 'unknown';
       readonly code: 'QUORUM_NOT_MET' | 'DISK_FULL';
       readonly dot: Dot;
@@ -71,7 +72,7 @@ export type WriteOutcome =
       readonly silence?: Silence | undefined;
     }
   | {
-      /** The write was applied nowhere. */
+      /** No replica applied the write. */
       readonly kind: 'refused';
       readonly code: ErrorCode;
       readonly message: string;
@@ -81,20 +82,20 @@ export type ReadOutcome =
   | {
       readonly kind: 'found';
       readonly version: Version;
-      /** The record of the version, if available. A key in a key group has none. */
+      /** The stored record that contains the version, if available. Absent for a key in a key group. */
       readonly record?: StoredRecord;
-      /** The trees of a large collection in a key group; see `NodeApi.pagesOf`. */
+      /** The page trees of a large collection in a key group; see `NodeApi.pagesOf`. */
       readonly pages?: TreePages | undefined;
       /** The number of replies on which this outcome is based. */
       readonly answered: number;
       readonly required: number;
     }
   | {
-      /** R replicas answered that they hold nothing, a tombstone, or an expired version. */
+      /** The newest version on R replicas is a tombstone or has expired, or they have no version of the key. */
       readonly kind: 'missing';
-      /** The tombstone or expired version, where there is one. */
+      /** The digest of the tombstone or expired version, if there is one. */
       readonly digest: VersionDigest | undefined;
-      /** The record of that version, if available. */
+      /** The stored record of the tombstone or expired version, if available. */
       readonly record?: StoredRecord | undefined;
       readonly answered: number;
       readonly required: number;
@@ -114,17 +115,20 @@ export function newestOf(read: ReadOutcome): VersionDigest | undefined {
 
 export interface KeyEntry {
   readonly key: Uint8Array;
-  /** The digest of the record that has the key. All keys of a group share one version. */
+  /** The version digest of the record that contains the key. All keys of a key group share one version. */
   readonly digest: VersionDigest;
-  /** The token at which a scan lists a key of a group, which is the group's token. Any other key is listed at its own token. */
+  /**
+   * For a key in a key group: the group's token, at which a scan lists the key. Absent for other keys, which are listed at their own
+   * tokens.
+   */
   readonly place?: Token;
-  /** Set if the entry stands for a whole group: the number of its keys, expired ones included. */
+  /** The number of keys in the key group, including expired keys. Present only if the entry stands for a whole group. */
   readonly keysOfGroup?: number;
 }
 
 /** The position at which a page of a scan begins. */
 export interface ScanPlace extends Token {
-  /** The page starts after this key, within the key group at this token. */
+  /** If the page starts inside the key group at this token: the key after which it starts. */
   readonly behind?: Uint8Array;
 }
 
@@ -132,17 +136,17 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly from: ScanPlace;
   readonly limit: number;
   /**
-   * Only keys with this prefix are wanted. The page may have others too, and the caller must ignore them: not all replicas have
-   * listed them, so they may be outdated.
+   * Restricts the scan to keys with this prefix. The page may still contain other keys. The caller must ignore those keys: not all replicas
+   * listed them, so they may be stale.
    */
   readonly prefix?: Uint8Array | undefined;
-  /** Like `prefix`, but for records. The layer that implements key groups derives it from `prefix`. */
+  /** Restricts the scan to matching stored records, as `prefix` does for keys. The key group layer derives this filter from `prefix`. */
   readonly filter?: KeyFilter | undefined;
-  /** True if a page may end within a group; its `next` then has `behind`. Otherwise groups are listed whole. */
+  /** True if a page may end inside a key group; `next.behind` then says where to resume. Otherwise each group is listed in full. */
   readonly cutsGroups?: boolean;
-  /** A group with more keys than this is returned as one entry with its key count. */
+  /** A key group with more keys than this is returned as one entry with its key count. */
   readonly countsGroupsAbove?: number;
-  /** Returns the position at which to begin in a group with this number of keys; the first by default. */
+  /** Given the number of keys in a key group, returns the index of the key at which to start listing. The default is the first key. */
   readonly startInGroup?: (keys: number) => number;
 }
 
@@ -150,7 +154,7 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
 export type ScanOutcome =
   | {
       readonly kind: 'page';
-      /** In token order, tombstones and expired versions included. */
+      /** The entries in token order, including tombstones and expired versions. */
       readonly entries: readonly KeyEntry[];
       /** The position at which the next page begins; undefined at the end. */
       readonly next: ScanPlace | undefined;

@@ -2,18 +2,20 @@
  * Sends admitted requests to the replicas of their keys. Requests with the same replicas are coordinated as a batch, and share one RPC to
  * each peer.
  *
- * A write gets a dot (version id) that is later than every version that this node has seen, and than the client's causal context. A write
- * that is refused before it gets its dot was applied nowhere.
+ * Each write gets a version id ("dot") that is later than the client's causal context and than every version that this node has seen. A
+ * write that is refused before it gets its id was not applied anywhere.
  *
- * Replicas would refuse a plain write of a key under consensus. If this node is a replica, it knows that in advance, and runs the write as
- * a Paxos round right away (W6 in docs/internals/consensus.md).
+ * Replicas refuse a plain (non-Paxos) write to a key whose current version was written through Paxos. If this node holds such a version, it
+ * skips the plain write and runs a Paxos round directly (rule W6 in docs/internals/consensus.md).
  *
- * When the placement changes, requests in flight restart on the new replicas (`moveTo`). A write keeps its dot, so it takes effect once.
+ * When the placement changes, requests in flight restart on the new replicas (`moveTo`). A restarted write keeps its version id, so it
+ * takes effect only once.
  *
- * If a key moves to another home region while a write is in flight, the write waits for the move. It restarts only if this region is the
- * new home.
+ * If a key's home region (the region that executes its writes) changes while a write is in flight, the write waits for the move to finish.
+ * It restarts only if this region is the new home region.
  *
- * A key group may be created while a request for one of its keys waits. The request then has no effect here, and is passed to the group.
+ * A key may join a newly created key group while a request for it is waiting. The request then has no effect here, and is passed to the
+ * group.
  */
 
 import type { Holders } from '../../core/quorum.ts';
@@ -43,7 +45,8 @@ import { WriteOrder } from './write-order.ts';
 type RefusedWrite = WriteOutcome & { readonly kind: 'refused' };
 
 /**
- * Receives the outcome of each request once. The outcome is undefined if its key has joined a key group meanwhile; nothing was done then.
+ * Called once for each request, with its outcome. The outcome is undefined if the request was not executed because its key has joined a key
+ * group.
  */
 export type EndOfRequest<Request, Outcome> = (request: Request, outcome: Outcome | undefined) => void;
 
@@ -53,7 +56,7 @@ export class RequestSender {
   readonly #actor: string;
   readonly #groupKeys: Pick<GroupKeys, 'has'>;
   #routes: RequestRoutes;
-  /** Requests that wait for the new placement. */
+  /** Callbacks of the requests that are waiting for a new placement. */
   readonly #onMoved: (() => void)[] = [];
   readonly #order = new WriteOrder();
   #stopping = false;
@@ -71,8 +74,8 @@ export class RequestSender {
   }
 
   /**
-   * Switches to a new placement. Requests that depend on replies of the former replicas restart; their RPCs must already have been
-   * cancelled.
+   * Switches to a new placement. Requests that were waiting for replies from the former replicas restart. The caller must already have
+   * cancelled their RPCs.
    */
   moveTo(nodeContext: NodeContext): void {
     this.#nodeContext = nodeContext;
@@ -81,7 +84,10 @@ export class RequestSender {
     for (const go of this.#onMoved.splice(0)) go();
   }
 
-  /** Reads one page of all keys, by a deadline in monotonic time. `own` serves the scan's requests to this node. */
+  /**
+   * Reads one page of a cluster-wide scan. `untilMs` is the deadline, in monotonic time. `own` serves the scan requests that are addressed
+   * to this node.
+   */
   async scan(
     { from, limit, filter, r, client }: ScanRequest & { readonly r: number },
     own: () => OwnShare,
@@ -169,8 +175,8 @@ export class RequestSender {
   }
 
   /**
-   * Whether a write goes straight to a Paxos round, because its key is under consensus. False for writes that the plain path refuses or
-   * treats specially.
+   * Whether a write goes straight to a Paxos round, because this node holds a Paxos-written version of its key. False for writes that the
+   * plain write path refuses or treats specially.
    */
   #needsRound(write: WriteRequest): boolean {
     const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
@@ -197,7 +203,7 @@ export class RequestSender {
     });
   }
 
-  /** `stamped` is the original dot of a restarted write. */
+  /** Sends plain writes. `stamped` is the original version id of a restarted write. */
   #sendPlain(
     writes: readonly WriteRequest[],
     waitedMs: number,
@@ -218,7 +224,8 @@ export class RequestSender {
         else if (home === 'moving') this.#again(this.#nodeContext, write, sinceMs, again);
         else if (!this.#isInGroup(write)) this.#sendPlain([write], spentMs, end, outcome.dot);
         else {
-          // The key's group was created meanwhile, but some replica may hold the write outside of the group.
+          // The key has joined a key group in the meantime, but a replica may already hold the write outside the group. So complete the
+          // write with a Paxos round.
           const { timeoutMs } = this.#settingsOf(write.options, spentMs);
           void this.#nodeContext.agreement
             .finish(write, outcome.dot, timeoutMs)
@@ -263,7 +270,7 @@ export class RequestSender {
       const context = write.options?.context;
       const holders = this.#routes.holdersOf(write.token);
       if (context !== undefined && !nodeClock.observe(context)) {
-        const message = `the causal context is stamped more than ${config.timing.clockSkewMsMax} ms ahead of this node's clock`;
+        const message = `the causal context's timestamp is more than ${config.timing.clockSkewMsMax} ms ahead of this node's clock`;
         onOutcome(write, { kind: 'refused', code: 'CLOCK_SKEW', message });
       } else if (stamped === undefined && isLate(write)) {
         onOutcome(write, { kind: 'refused', ...tooLate });
@@ -281,14 +288,14 @@ export class RequestSender {
     return this.#groupKeys.has(request) && request.options?.ofRecord !== true;
   }
 
-  /** True if an outcome must be dropped: the placement has changed, or the request failed and a peer knows a later placement. */
+  /** True if an outcome must be discarded: the placement has changed, or the request failed and a peer has a newer placement. */
   #isVoid({ calls }: NodeContext, isFailure: boolean): boolean {
     return !this.#stopping && (calls.isOver || (calls.isBehind && isFailure));
   }
 
   /**
-   * Calls `go` once this node knows the new placement, with the time that the request has spent since `sinceMs` (monotonic). Passes
-   * undefined if the request times out first.
+   * Calls `go` once this node has the new placement, passing the time elapsed since `sinceMs` (monotonic). Passes undefined if the request
+   * times out first.
    */
   #again(
     former: NodeContext,
@@ -317,10 +324,7 @@ export class RequestSender {
     });
   }
 
-  /**
-   * The settings that all requests of a batch share. A request with settings of its own is alone in its
-   * batch.
-   */
+  /** The settings that all requests of a batch share. A request that overrides a setting is always in a batch of its own. */
   #settingsOf(
     options: RequestOptions | undefined,
     waitedMs: number,
@@ -335,9 +339,9 @@ export class RequestSender {
   }
 
   /**
-   * Mints a dot for each write, later than every timestamp seen, and returns the first; the others continue its counter. Returns a refusal
-   * if the clock has reached its upper bound. An imported version (`writtenAs`) gets a dot in the past, unless its original time is in the
-   * future.
+   * Allocates consecutive version ids for the writes, later than every timestamp that this node has seen, and returns the first id. Returns
+   * a refusal if the clock has reached its upper bound. An imported version (`writtenAs`) gets an id in the past, unless its original time
+   * is in the future.
    */
   #mintDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;

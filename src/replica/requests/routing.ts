@@ -1,6 +1,6 @@
 /**
- * Pure functions that choose which nodes to ask, based on the placement table and on liveness. Liveness changes where a record is sent,
- * never which nodes own it.
+ * Pure functions that choose which nodes to contact, based on the placement table and on node liveness. Liveness affects where a record is
+ * sent, but never which nodes own it.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -9,13 +9,13 @@ import type { PeerRank } from '../peers/peer-suspicion.ts';
 export interface Preference {
   readonly owners: readonly NodeId[];
   readonly fallbacks: readonly NodeId[];
-  /** As in `PlacementTable`. */
+  /** The zone of each node, as in `PlacementTable`. */
   readonly zones?: ReadonlyMap<NodeId, string> | undefined;
 }
 
 /**
  * Picks the node that stores a hint for a replica that missed a write: the next healthy fallback, or else the coordinator. Each node counts
- * once, so the hint counts only on a node that holds no other copy of this write. Under `strict` hints never count.
+ * toward W only once, so the hint counts only if the node holds no other copy of this write. With a strict quorum, hints never count.
  */
 export function placeHint(options: {
   readonly owner: NodeId;
@@ -32,8 +32,8 @@ export function placeHint(options: {
 }
 
 /**
- * The next healthy fallback that does not hold the write already. It prefers a zone without another holder, because copies on one machine
- * may be lost together. `insteadOf` is the replica that missed the write, so its zone counts as unused.
+ * The next healthy fallback that does not already hold the write. Prefers a zone that has no copy yet, because copies in one zone may be
+ * lost together. `insteadOf` is the replica that missed the write, so it does not count as a copy in its zone.
  */
 export function nextFallback(
   preference: Preference,
@@ -53,14 +53,15 @@ export function nextFallback(
 }
 
 /**
- * The nodes to ask for a read, at most N, best first: the coordinator if it is a replica and ranks best, the other live replicas, then
- * fallbacks (which may hold hints) in place of replicas that are down. Faster replicas come first, and suspect nodes last.
+ * The nodes to query for a read, at most N, in order of preference. The coordinator is first if it is a replica and has the best rank. Then
+ * come the other live replicas, fastest first, and then fallbacks (which may hold hints) in place of replicas that are down. Nodes that are
+ * suspected to be down are moved to the end.
  */
 export function planRead(options: {
   readonly preference: Preference;
   readonly coordinator: NodeId;
   readonly isUp: (node: NodeId) => boolean;
-  /** How responsive each node is. */
+  /** How responsive each node is: 0 is best, and 2 means suspected to be down. */
   readonly rank: (node: NodeId) => PeerRank;
 }): NodeId[] {
   const { preference, coordinator, isUp, rank } = options;
@@ -75,7 +76,7 @@ export function planRead(options: {
   return [...targets.filter((node) => !isSuspect(node)), ...targets.filter(isSuspect)];
 }
 
-/** Adds the fallbacks that a write would have chosen for its hints, until there are N nodes. */
+/** Appends fallbacks to `targets` until it has N nodes. It picks the fallbacks that a write would have chosen for its hints. */
 function addFallbacks(preference: Preference, isUp: (node: NodeId) => boolean, targets: NodeId[]): void {
   const asked = new Set(targets);
   while (targets.length < preference.owners.length) {

@@ -1,32 +1,37 @@
 /**
- * Detects that this process has stalled, and then delays each write until it is known whether its client has disconnected.
+ * Detects that this process has stalled. After a stall, each write is delayed until it is known whether its client has disconnected.
  *
  * While a process is paused, clients time out, close their connections, and write again through other nodes. Their old requests are still
- * in the socket buffers, each followed by an EOF. If they ran immediately, they would get current timestamps and overwrite newer values.
+ * in the socket buffers, each followed by an EOF. If those requests ran immediately, they would get current timestamps and overwrite newer
+ * values.
  *
- * So for some seconds after a stall each write waits a few ticks, in which the EOF of its connection is read if there is one. New
- * connections are accepted one per tick, so their requests may come late. If a frontend knows that a request was sent after the stall, the
- * request runs even though its client has disconnected.
+ * So for some seconds after a stall, each write waits a few event-loop ticks, which is enough to read a pending EOF on its connection. The
+ * delay applies for seconds because only one new connection is accepted per tick, so old requests may surface well after the stall. If a
+ * frontend knows that a request was sent after the stall, the request runs even if its client has disconnected.
  */
 
 import { nextTurn, sleep, type CancelTimer, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { WaitingClient } from './admission-gate.ts';
 
-/** An idle process reads the clock this often. */
+/** The interval at which the clock is read to detect stalls while the process is idle. */
 const tickMs = 100;
-/** The shortest gap between two clock readings that counts as a stall. A shorter gap may be just a busy moment or a late timer. */
+/** The shortest gap between two clock readings that counts as a stall. A shorter gap may be caused by a burst of load or a late timer. */
 const standstillMsMin = 250;
-/** After a pause of the whole machine, the EOF may arrive a little later than the request before it. */
+/** The minimum wait after a stall. If the whole machine was paused, an EOF may arrive slightly later than the request that precedes it. */
 const readWithinMs = 50;
-/** Event-loop ticks from reading a request to reading the EOF after it, with one to spare. */
+/** The number of event-loop ticks between reading a request and reading the EOF that follows it, plus one as a margin. */
 const readWithinTurns = 3;
+/** How long after a stall writes are delayed. */
 const suspiciousMs = 5_000;
 
 export class Standstill {
   readonly #clock: Clock;
   readonly #observer: Pick<Observer, 'count'>;
-  /** When this process was last seen running. After a suspend of the machine, only the wall clock shows the gap. */
+  /**
+   * When this process was last seen running, by the monotonic and the wall clock. Only the wall clock reveals that the machine was
+   * suspended.
+   */
   #seenMs: number;
   #seenWallMs: number;
   #endedAtMs = Number.NEGATIVE_INFINITY;
@@ -43,15 +48,15 @@ export class Standstill {
   }
 
   /**
-   * Resolves once any EOF that follows an already received request has been read. Undefined if this process has not stalled recently. Call
-   * it before a request gets a timestamp.
+   * Returns a promise that resolves once any EOFs that follow the requests received so far have been read. Returns undefined if this
+   * process has not stalled recently. Call it before giving a request its timestamp.
    */
   endsRead(): Promise<void> | undefined {
     this.#look();
     return this.#isSuspicious ? this.#readOn() : undefined;
   }
 
-  /** True if the client has disconnected, and its request may have been sent before a recent stall was over. */
+  /** True if the client has disconnected, and its request may have been sent before or during a recent stall. */
   isLeftBehind(client: WaitingClient | undefined): boolean {
     return client?.isGone === true && this.#isSuspicious && client.sentAfterStalls !== this.#stalls;
   }

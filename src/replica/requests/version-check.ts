@@ -1,4 +1,4 @@
-/** Validation of keys, values and home regions for writes, and the refusals that clients get. */
+/** Validation of the keys, values and home regions of writes, and the errors that are returned to clients. */
 
 import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
@@ -9,13 +9,13 @@ import { isLedger } from '../../core/transactions/ledger.ts';
 import { sizeText } from '../../core/size-text.ts';
 import type { Change } from './change-request.ts';
 
-/** Why a request did nothing. */
+/** The reason why a request was refused. A refused request has no effect. */
 export interface Refusal {
   readonly code: ErrorCode;
   readonly message: string;
 }
 
-/** Refuses a key that is reserved for internal use; undefined for any other key. */
+/** Returns a refusal if the key is reserved for internal use, and undefined otherwise. */
 export function problemWithKey(key: KeyBytes): Refusal | undefined {
   if (!isLedger(key)) return undefined;
   return { code: 'BAD_REQUEST', message: 'keys with the prefix @db0/steps/ are reserved for internal use' };
@@ -32,7 +32,7 @@ export function problemWithVersion(
 ): Refusal | undefined {
   const { value, contentType, expiresAtMs } = version;
   if (value.length > valueBytesMax) {
-    const message = `a value has at most ${sizeText(valueBytesMax)}, not ${sizeText(value.length)}`;
+    const message = `the value (${sizeText(value.length)}) exceeds the limit of ${sizeText(valueBytesMax)}`;
     return { code: 'VALUE_TOO_LARGE', message };
   }
   if (contentType === undefined && expiresAtMs === undefined) return undefined;
@@ -58,40 +58,40 @@ const noValue = new Uint8Array(0);
 export const keepsSiblings: Refusal = {
   code: 'BAD_REQUEST',
   message:
-    'this key keeps siblings, so it has no single value to update atomically: read it, merge, and write',
+    'this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result',
 };
 
-/** The refusal of a write whose timestamp would be later than its client's deadline. */
+/** The refusal for a write whose timestamp would be later than its client's deadline. */
 export const tooLate: Refusal = {
   code: 'REQUEST_TIMEOUT',
   message: 'the X-Counts-Until deadline passed before the request could start; nothing was changed',
 };
 
 /**
- * Refuses a plain write to a key whose home region (the region that executes its writes) is moving or is elsewhere; undefined if the write
- * may run here.
+ * Returns a refusal for a write if the key's home region (the region that executes its writes) is another region or is changing. Returns
+ * undefined if the write may run here.
  */
 export function problemWithHome(home: Home | undefined): Refusal | undefined {
   if (home?.kind === 'away') {
-    const message = `this region follows ${home.region}, which takes the writes`;
+    const message = `writes to this key must be executed in its home region, ${home.region}`;
     return { code: 'HOME_AWAY', message };
   }
   if (home?.kind !== 'moving') return undefined;
   return { code: 'HOME_AWAY', message: 'this key is moving to another home region; try again' };
 }
 
-/** Refuses an atomic update of a key with this home region; undefined if the update may run here. */
+/** Like `problemWithHome`, for an atomic update. Also refuses a key that has no home region. */
 export function problemWithDeciding(home: Home | undefined): Refusal | undefined {
   if (home?.kind !== 'free') return problemWithHome(home);
   const message =
-    'this key is active-active (it has no home region), so it cannot be updated atomically: only plain reads, writes and deletes work';
+    'this key is active-active (it has no home region), so it cannot be updated atomically: only unconditional reads, writes and deletes are supported';
   return { code: 'NO_HOME', message };
 }
 
-/** The refusal of a node that can't mint a timestamp, because its clock was far ahead. */
+/** The refusal from a node that can't issue a timestamp, because it issued earlier timestamps while its clock was far ahead. */
 export function clockIsAhead(node: NodeId): Refusal {
   const message =
-    `${node} has issued timestamps far ahead of the clocks of the other members, and cannot issue one ` +
+    `${node} has issued timestamps far ahead of the clocks of the other members, and cannot issue a timestamp ` +
     'that they would accept. Write through another node, and check the clocks (NTP).';
   return { code: 'CLOCK_AHEAD', message };
 }

@@ -1,10 +1,12 @@
 /**
- * Tracks which nodes hold the plain writes of one batch, and whether a consensus round could still lose them (W2 in
- * docs/internals/consensus.md).
+ * Tracks which nodes hold the plain (non-Paxos) writes of one batch, and whether a Paxos round could still overwrite them with an older
+ * value (rule W2 in docs/internals/consensus.md).
  *
- * A round that misses a write rewrites the older value under a higher ballot, and repair then overwrites the write. So a write is safe in
- * only two cases. Either it is on a plain-write quorum, a set of replicas that every round intersects. Or it is in hints, whose holders
- * replay it later (repair/replay-writes.ts); that takes W hints, since up to W - 1 disks may be lost.
+ * A Paxos round that misses a write rewrites the older value under a higher ballot, and repair then overwrites the write. So a write is
+ * safe in only two cases:
+ *
+ * - It is stored on a plain-write quorum: a set of replicas that intersects the prepare quorum of every round.
+ * - It is stored in hints, which are replayed later (repair/replay-writes.ts). This requires W hints, since up to W - 1 disks may be lost.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -14,13 +16,13 @@ export class WriteCopies {
   readonly #holders: Holders;
   readonly #w: number;
   readonly #quorum: number;
-  /** The replicas that have replied, and for each the positions of the writes that it refused. */
+  /** The replicas that have replied and, for each replica, the batch indexes of the writes that it refused. */
   readonly #replicas: NodeId[] = [];
   readonly #refused: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
-  /** The nodes that store a hint of each write, by the write's position in the batch. */
+  /** The nodes that store a hint for each write, keyed by the write's index in the batch. */
   #hintHolders: Map<number, Set<NodeId>> | undefined;
 
-  /** `quorum` is the plain-write quorum, which intersects every prepare quorum. */
+  /** `quorum` is the size of a plain-write quorum. */
   constructor(holders: Holders, { w, quorum }: { readonly w: number; readonly quorum: number }) {
     this.#holders = holders;
     this.#w = w;
@@ -47,16 +49,17 @@ export class WriteCopies {
     return fewestOwners(this.#holders, (owner) => this.isAt(index, owner)) >= this.#quorum;
   }
 
-  /** Whether no consensus round can lose the write. Call it only for a write that W nodes hold. */
+  /** Whether the write is safe from being overwritten by a Paxos round that misses it. Call this only once W nodes hold the write. */
   isSafe(index: number): boolean {
     const hints = this.#hintHolders?.get(index)?.size ?? 0;
-    // Without hints, these W nodes are replicas.
+    // If there are no hints, all W nodes that hold the write are replicas.
     return (hints === 0 && this.#w >= this.#quorum) || hints >= this.#w || this.hasQuorum(index);
   }
 
   /**
-   * The additional hints that make a write safe once W nodes hold it. The coordinator is the first holder, since that needs no round trip.
-   * Each hint is addressed to a replica that has the write: that replica is up, so the hint is replayed as soon as a quorum is reachable.
+   * The additional hints that are needed to make a write safe once W nodes hold it. The coordinator is chosen first to store a hint, since
+   * that needs no round trip. Each hint is addressed to a replica that already has the write. Because that replica is up, the hint is
+   * replayed as soon as a quorum is reachable.
    */
   missingHints(
     index: number,

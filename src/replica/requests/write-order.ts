@@ -1,21 +1,21 @@
 /**
- * Delays a write that goes straight to consensus until the earlier plain writes of its key have finished (W6). Replicas may refuse those
- * plain writes, which would then be retried as consensus rounds, and overwrite the later write. With the delay, the last of a client's
- * pipelined writes to a key still wins.
+ * Delays a write that goes straight to Paxos until the earlier plain (non-Paxos) writes to its key have finished (rule W6 in
+ * docs/internals/consensus.md). Replicas may refuse those earlier writes. They would then be retried as Paxos rounds, and overwrite the
+ * later write. The delay ensures that the last of a client's pipelined writes to a key wins.
  *
- * Keys are tracked in a fixed table, indexed by the low bits of their tokens. A collision delays a write, and does no other harm.
+ * Keys are tracked in a fixed-size table, indexed by the low bits of their tokens. A collision only delays a write.
  */
 
 import type { Token } from '../../core/ring/token.ts';
 
-/** Far more than the requests that admission control lets in at once. */
+/** The size of the table. It is far larger than the number of concurrent requests that admission control allows. */
 const slots = 1 << 15;
 
 export class WriteOrder {
   readonly #inFlight = new Uint16Array(slots);
   readonly #waiting = new Map<number, (() => void)[]>();
 
-  /** Counts a plain write until `end` is called. */
+  /** Registers a plain write as in flight, until `end` is called. */
   begin(token: Token): void {
     const slot = slotOf(token);
     this.#inFlight[slot] = (this.#inFlight[slot] ?? 0) + 1;
@@ -31,7 +31,7 @@ export class WriteOrder {
     for (const send of waiting) send();
   }
 
-  /** Calls `send` once no plain write of the key is in flight, which is usually at once. */
+  /** Calls `send` once no plain write to the key is in flight, which is usually immediately. */
   after(token: Token, send: () => void): void {
     const slot = slotOf(token);
     if (this.#inFlight[slot] === 0) send();

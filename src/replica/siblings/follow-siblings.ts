@@ -1,10 +1,10 @@
-/** Applies the run-time setting that lists the key prefixes for which concurrent writes are kept as siblings. */
+/** Applies the run-time setting that lists the key prefixes whose concurrent writes are kept as siblings. */
 
 import type { NodeConfig } from '../../core/config.ts';
 import type { SiblingKeys, SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { Observer } from '../../ports/observer.ts';
 
-/** Applies the prefixes that are in force, and logs a change. */
+/** Applies the currently configured prefixes, and logs a message if they have changed. */
 export function followSiblings(
   keys: SiblingKeys,
   { siblings = [] }: Pick<NodeConfig, 'siblings'>,

@@ -1,11 +1,11 @@
 /**
- * Remembers when this node last wrote each key that keeps siblings. Its next write can then state that the node made no write of the key in
- * between, which keeps causal contexts short (`core/siblings/seen.ts`).
+ * Remembers when this node last wrote each key that keeps siblings (concurrent values). The node's next write to the key can then declare
+ * that the node did not write the key in between, which keeps causal contexts small (core/siblings/seen.ts).
  *
- * Keys share slots by hash, and a slot holds the time of the latest write to any of its keys. That time is never earlier than the key's own
- * last write, so no write is missed. If it is later, the only cost is one more time range in the causal context. This happens about once in
- * `siblingWriteSlots` writes of the node, however many keys there are. The slots are cleared by a restart, and by plain writes, which are
- * not recorded.
+ * Keys are hashed into shared slots, and a slot holds the time of the latest write to any of its keys. That time is never earlier than a
+ * given key's last write, so no write is missed. If it is later, the only cost is one more time range in the causal context. This affects
+ * about one in `siblingWriteSlots` of the node's writes, regardless of the number of keys. The slots are cleared by a restart. They are
+ * also cleared when such a key gets an ordinary last-write-wins write, since those writes are not recorded here.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
@@ -17,7 +17,7 @@ const slotBytes = 8;
 
 export class LastWrites {
   readonly #slots: number;
-  /** A u48 of wall milliseconds and a u16 counter for each slot; allocated on the first write. */
+  /** The time in each slot: wall-clock milliseconds (u48) and a counter (u16). Allocated on the first write. */
   #times: Uint8Array | undefined;
 
   /** `slots` must be a power of two. */
@@ -30,8 +30,8 @@ export class LastWrites {
   }
 
   /**
-   * Records a write. Returns a time such that this node has not written the key between that time and this write; undefined if no such time
-   * is known. Times must increase from call to call.
+   * Records a write. Returns a time after which this node did not write the key until this write, or undefined if no such time is known.
+   * The timestamps of successive calls must increase.
    */
   note(key: Uint8Array, { wallMs, counter }: HlcTime): HlcTime | undefined {
     const times = (this.#times ??= new Uint8Array(this.#slots * slotBytes));

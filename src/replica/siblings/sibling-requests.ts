@@ -1,8 +1,8 @@
 /**
- * Coordinates reads and writes of keys that keep siblings (DeCandia et al. 2007, §4.4).
+ * Coordinates reads and writes of keys that keep concurrent values as siblings (DeCandia et al. 2007, §4.4).
  *
- * A sibling write is an ordinary write whose value lists the versions that its writer has seen. Each replica joins it with its own siblings
- * (`storage/write/sibling-merger.ts`), so any node can coordinate it without reading first.
+ * A sibling write is an ordinary write whose value also lists the versions that the client has seen. Each replica merges the write with the
+ * siblings that it stores (storage/write/sibling-merger.ts), so any node can coordinate the write without reading first.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -31,7 +31,7 @@ import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from './siblin
 
 type WriteRequest = Parameters<SiblingsApi['write']>[0];
 
-/** The placeholder for the dot (version id) of a sibling that is being written: its record has the real dot. */
+/** A placeholder for the version id ("dot") of a sibling that is being written. The real id is in the enclosing record. */
 const dotOfRecord = { wallMs: 0, counter: 0, actor: '' };
 
 export class SiblingRequests implements SiblingsApi {
@@ -73,7 +73,7 @@ export class SiblingRequests implements SiblingsApi {
     const seen = this.#seenOf(request);
     if ('kind' in seen) return seen;
     if (request.value.length > this.#valueBytesMax) {
-      const message = `a value that may get siblings has at most ${sizeText(this.#valueBytesMax)}`;
+      const message = `the value is too large: for a key that keeps siblings, the limit is ${sizeText(this.#valueBytesMax)}`;
       return { kind: 'refused', code: 'VALUE_TOO_LARGE', message };
     }
     return await this.#write(request, seen, false);
@@ -95,11 +95,11 @@ export class SiblingRequests implements SiblingsApi {
     if (context === undefined || context.trim() === '') return nothingSeen;
     const seen = seenOf(key, context.trim(), this.#checksum) ?? this.#seenByTags(key, context);
     const message =
-      'this is not a causal context of this key: send the context from its last read, unchanged';
+      'this is not a causal context of this key: send the context from your last read of the key, unchanged';
     return seen ?? { kind: 'refused', code: 'BAD_REQUEST', message };
   }
 
-  /** Notes a write; see `LastWrites`. */
+  /** Records a write in `LastWrites`, and returns the result of `LastWrites.note`. */
   #noteWrite(key: Uint8Array, time: HlcTime): HlcTime | undefined {
     const { plainTimes } = this.keys;
     if (this.#plainTimes !== plainTimes) this.#lastWrites.forget();
@@ -108,8 +108,8 @@ export class SiblingRequests implements SiblingsApi {
   }
 
   /**
-   * Before the key kept siblings it had one value, and clients may still have the ETag of that value. A write
-   * with this ETag replaces all values from that time.
+   * Interprets a list of ETags as a causal context. Clients may still have the ETag of the single value that the key had before siblings
+   * were enabled for it. A write with that ETag replaces all values from before siblings were enabled.
    */
   #seenByTags(key: Uint8Array, tags: string): Seen | undefined {
     const sinceMs = this.keys.sinceMs(keyBytes(key));
@@ -124,8 +124,8 @@ export class SiblingRequests implements SiblingsApi {
     const { key, value, contentType = '', expiresAtMs = 0, context: _, ...options } = request;
     const sibling = { dot: dotOfRecord, contentType, expiresAtMs, value };
     const encoded = encodeSiblings({ siblings: isDelete ? [] : [sibling], seen }, true);
-    // The write's timestamp must be later than the time at which its key started to keep siblings. Otherwise it could lose to a plain write
-    // from before that time.
+    // The write's timestamp must be later than the time at which siblings were enabled for its key. Otherwise it could lose to a
+    // last-write-wins write from before that time.
     const began = { wallMs: this.keys.sinceMs(keyBytes(key)), counter: 0 };
     const latest = [latestSeen(seen) ?? began, began].reduce((one, other) =>
       compareTimes(one, other) > 0 ? one : other,

@@ -1,4 +1,4 @@
-/** Reads and writes of keys that keep siblings, for the frontends. */
+/** The interface through which the frontends read and write keys that keep concurrent values as siblings. */
 
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import type { Sibling } from '../../core/siblings/sibling-state.ts';
@@ -7,11 +7,14 @@ import type { PutRequest, ReadOutcome, RequestOptions, WriteOutcome } from '../r
 export type SiblingsOutcome =
   | {
       readonly kind: 'found';
-      /** At least one, oldest first; none is expired. */
+      /** The unexpired siblings, oldest first. Never empty. */
       readonly siblings: readonly Sibling[];
       /** The causal context. A write that sends it back replaces exactly these siblings. */
       readonly context: string;
-      /** True if the only sibling is a large collection from before the key kept siblings. Only a plain read returns all of it. */
+      /**
+       * True if the only sibling is a large collection that was written before siblings were enabled for the key. Only an ordinary read
+       * returns its full contents.
+       */
       readonly isLong: boolean;
       readonly answered: number;
       readonly required: number;
@@ -19,13 +22,13 @@ export type SiblingsOutcome =
   | { readonly kind: 'missing'; readonly answered: number; readonly required: number }
   | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 
-/** The outcome of a sibling write, with the context for the same client's next write. */
+/** The outcome of a sibling write, with the causal context for the same client's next write. */
 export type SiblingWriteOutcome = WriteOutcome & { readonly context?: string };
 
 type Options = Omit<RequestOptions, 'context' | 'writtenAs' | 'onStamped'>;
 
 export interface SiblingsApi {
-  /** The keys that keep siblings. Use this interface for exactly these keys, and the plain requests for all other keys. */
+  /** The keys that keep siblings. Use this interface for these keys, and ordinary reads and writes for all other keys. */
   readonly keys: SiblingKeys;
   read(request: Options & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
   /** Replaces the siblings that the context covers. All other siblings are kept alongside the new value. */

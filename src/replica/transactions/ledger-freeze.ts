@@ -1,12 +1,13 @@
 /**
- * Briefly freezes this node's replicas of the ledgers, the keys that store transaction records. While all nodes are frozen, no transaction
- * commits and no transaction record is removed. So backups that all finish during the freeze contain the same transactions.
+ * Briefly blocks writes to this node's replicas of the ledgers, the internal keys that store transaction records. While the ledgers are
+ * frozen on all nodes, no transaction commits and no transaction record is removed. So if the backups of all nodes finish during the
+ * freeze, they contain the same transactions.
  */
 
 import type { Clock } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
 
-/** A node whose backup can be coordinated with the backups of other nodes, so that all finish during the same freeze. */
+/** A node whose backup can be coordinated with the backups of other nodes, so that all backups finish during the same freeze. */
 export interface CopiesWithOthers {
   readonly backup: Store['backup'];
   /** See `LedgerFreeze.begin`. */

@@ -1,12 +1,14 @@
 /**
- * Reads that find a write intent (core/record/write-intent.ts). The transaction record, which is stored under an internal key called a
- * ledger, decides between the before and the after image (T6 in docs/internals/consensus.md). A read never waits for the transaction.
+ * Resolves reads that find a write intent (core/record/write-intent.ts). An intent holds the key's value before and after its transaction:
+ * the before image and the after image. The transaction record determines which image is returned (T6 in docs/internals/consensus.md). It
+ * is stored under an internal key called a ledger. A read never waits for the transaction.
  *
  * 1. If the transaction record says committed, return the after image.
- * 2. Otherwise the transaction has not committed, or it committed so long ago that its record was removed. In the latter case a majority
- *    holds later versions, so read the key again. The same applies if the record says aborted, because a slow node may add an abort record
+ * 2. Otherwise read the key again. The transaction may have committed so long ago that its record was removed, in which case a majority of
+ *    replicas hold a later version of the key. This applies even if the record says aborted, because a slow node may add an abort record
  *    after the commit record was removed.
- * 3. If the second read also finds an intent, return the before image of that intent. It was the value at some time between the two reads.
+ * 3. If the second read also finds an intent, return the before image of that intent. That image was the key's value at some time between
+ *    the two reads.
  */
 
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -25,7 +27,7 @@ import type { ReadOutcome } from '../requests/request-outcomes.ts';
 
 type Answered = Extract<ReadOutcome, { readonly kind: 'found' | 'missing' }>;
 
-/** A strict majority read. `deadlineMs` is in monotonic time. */
+/** Reads a key from a majority of its replicas, without counting hints. `deadlineMs` is in monotonic time. */
 function readMajority(nodeContext: NodeContext, key: TokenKey, deadlineMs: number): Promise<ReadOutcome> {
   const { config, clock } = nodeContext;
   const routes = new RequestRoutes(nodeContext);
@@ -54,7 +56,7 @@ export async function readLedger(
   return { entry: entries.find((entry) => compareDots(entry.dot, dot) === 0) };
 }
 
-/** The outcome of a read that found an intent. */
+/** Resolves a write intent that a read found, and returns the read's final outcome. */
 export async function readIntent(
   nodeContext: NodeContext,
   { answered, required }: Answered,
@@ -72,7 +74,7 @@ export async function readIntent(
   const read = await readLedger(nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
   if (read === undefined) {
     const message =
-      'no quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
+      'could not reach a quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
   if (read.entry?.isCommitted === true) return outcomeOf(after);

@@ -27,7 +27,7 @@ sleep 3s
 put n1 cart/1 pears
     stored
 put us1 cart/1 plums
-    refused, HOME_AWAY: this region follows eu, which takes the writes
+    refused, HOME_AWAY: writes to this key must be executed in its home region, eu
 get us1 cart/1
     apples
 put n2 session/ada shopping
