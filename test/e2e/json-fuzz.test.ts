@@ -23,7 +23,7 @@ test('a node with a small heap survives fuzzed JSON, huge replies and many watch
       /at most 10000 keys/,
     );
     const helps = JSON.stringify(Array.from({ length: 5_000 }, () => ['COMMAND']));
-    assert.match(await (await post('/redis/multi-exec', helps)).text(), /at most 64 commands/);
+    assert.match(await (await post('/redis/multi-exec', helps)).text(), /at most 64 server-wide commands/);
     // JSON takes six characters for each of these bytes.
     const echo = await post('/redis/echo', Buffer.alloc(24 << 20, 1));
     let bytes = 0;

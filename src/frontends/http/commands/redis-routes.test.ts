@@ -273,7 +273,7 @@ test('once the replies of a pipeline are too large, it skips its reads and still
     number,
     { error?: string }[],
   ];
-  assert.match(results.at(-2)?.error ?? '', /^ERR it was not run/);
+  assert.match(results.at(-2)?.error ?? '', /^ERR the command was not executed/);
   assert.match(results.at(-1)?.error ?? '', /^ERR it was carried out/);
   assert.ok(http.node.gets.length <= 64, `${http.node.gets.length} reads`);
 });

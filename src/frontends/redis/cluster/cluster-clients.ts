@@ -1,19 +1,18 @@
 /**
- * Detects cluster-mode clients. Such a client believes that each node owns a share of the slots, so it queries every node for lists and
- * counts, and adds up the replies. So a node's reply to such a client covers only the slots that the client believes this node owns (the
- * node's share). Replies to all other clients cover the whole cluster.
+ * Detects cluster-mode clients. Such a client assumes that each node owns a share of the hash slots. To list or count keys, it queries
+ * every node and merges the replies. A node's reply to such a client must therefore cover only that node's share of the slots. Replies to
+ * all other clients cover the whole cluster.
  *
- * A connection does not declare its mode. But a cluster-mode client asks some node for the topology, perhaps on a connection that it closes
- * at once, and then routes each key by that topology. All nodes are notified which client has asked, identified by host and library. A
- * connection of such a client counts as cluster-mode if it
+ * A connection does not declare its mode. But a cluster-mode client first requests the topology from one node, perhaps on a short-lived
+ * connection, and then routes each key by that topology. That node tells all other nodes about the client, which is identified by its host
+ * and client library. A connection of this client is treated as cluster-mode in any of these cases:
  *
- * - has asked for the topology itself,
- * - or has sent several keys, and none to the wrong node,
- * - or names its library, and is the client's first connection at this node to send a command whose reply depends on the mode. A later
- *   connection that names its library also counts if it was opened soon after a topology request, since a program may have several
- *   cluster-mode clients.
+ * - The connection itself has requested the topology.
+ * - It has sent several keys, all of which belong to this node's share.
+ * - It reports a library name, and is the client's first connection to this node to send a command whose reply depends on the mode.
+ * - It reports a library name, and was opened soon after a topology request. This case covers programs with several cluster-mode clients.
  *
- * Any other connection may well be a plain client on the same host, such as `redis-cli`, which names no library.
+ * Any other connection may belong to a standalone-mode client on the same host, such as `redis-cli`, which reports no library name.
  */
 
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -23,20 +22,20 @@ import { slotOf, slotRanges, type ClusterMember } from './cluster-slots.ts';
 /** Whether a slot belongs to the share of this node. */
 export type Share = (slot: number) => boolean;
 
-/** The evidence about a connection's mode. */
+/** The evidence for whether a connection is in cluster mode. */
 interface Seen {
   hasAsked: boolean;
   /** The connection has been classified as cluster-mode. */
   isIn: boolean;
-  /** The slots of its first keys. */
+  /** The hash slots of the first keys that the connection has sent. */
   readonly slots: number[];
 }
 
 /** A message between nodes about a client. */
 type News =
   /**
-   * The client was told that these nodes are up; the list is empty if the client has disconnected. The client may be about to open `opens`
-   * connections to each node.
+   * Announces the list of live nodes (`up`) that the client has received. An empty list means that the client has disconnected. `opens` is
+   * the number of connections that the client is expected to open to each node.
    */
   | { readonly client: string; readonly up: readonly string[]; readonly opens?: number }
   /** Asks whether the client still has a connection to any node. */
@@ -51,24 +50,30 @@ interface Question {
 }
 
 /**
- * The number of keys to sample. A standalone-mode client is unlikely to send this many keys that all happen to be in the slots of the node
- * it is connected to.
+ * The number of keys to sample per connection. It is unlikely that this many keys from a standalone-mode client all fall in this node's
+ * share of the slots.
  */
 const keysSeen = 4;
-/** The number of topologies kept per client, which may have received several while nodes went down and came back. */
+/** Maximum topologies stored per client. A client may receive several as nodes fail and recover. */
 const listsKept = 8;
 const clientsKept = 1_000;
-/** Grace periods after a client's last connection closes. A client that has only asked for the topology may take longer to reconnect. */
+/**
+ * How long a client is remembered after its last connection closes. The longer period applies if that connection requested the topology,
+ * since the client may take a while to open its other connections.
+ */
 const graceMs = { usual: 500, asked: 10_000 } as const;
-/** Connections per node, by library; 1 by default. Lettuce has a separate connection for some commands, such as `SCAN`. */
+/**
+ * The number of connections that each client library opens per node; 1 if not listed. Lettuce opens a second connection for some commands,
+ * such as `SCAN`.
+ */
 const connectionsAtNode: Readonly<Record<string, number>> = { Lettuce: 2 };
 /** A cluster-mode client sends the same query to all nodes within this time. */
 const sameQuestionMs = 50;
 const channel = Buffer.from('cluster-clients');
 
-/** The session of a connection. */
+/** The parts of a connection's session that this module needs. */
 export interface Connection {
-  /** In wall-clock milliseconds. */
+  /** When the client connected, in wall-clock milliseconds. */
   readonly connectedAtMs: number;
   readonly clientName: string;
   readonly libraryName: string;
@@ -106,7 +111,9 @@ export class ClusterClients {
     });
   }
 
-  /** Announces that a client is about to receive this list of live nodes. Resolves once the other nodes know. */
+  /**
+   * Announces to all nodes that a client is about to receive this list of live nodes. Resolves once they have received the announcement.
+   */
   async tell(session: Connection, up: readonly ClusterMember[]): Promise<void> {
     const seen = this.#seenOf(session);
     const opens = seen.hasAsked || seen.isIn ? 0 : (connectionsAtNode[session.libraryName] ?? 1);
@@ -114,7 +121,7 @@ export class ClusterClients {
     await this.#publish({ client: session.clientName, up: up.map(nameOf), opens });
   }
 
-  /** Samples a key of a connection; returns whether more keys are needed. */
+  /** Records the slot of a key that a connection has sent. Returns whether more keys should be sampled. */
   noteKey(session: Connection, key: Uint8Array): boolean {
     return this.#seenOf(session).slots.push(slotOf(key)) < keysSeen;
   }
@@ -129,7 +136,7 @@ export class ClusterClients {
     return /^(?:redis-py)?$/.test(libraryName) && name === '' && this.#seenOf(session).slots.length === 0;
   }
 
-  /** Whether the connection's client has asked for the topology. */
+  /** Whether the connection's client has requested the topology. */
   knows({ clientName }: Connection): boolean {
     return this.#told.has(clientName);
   }
@@ -141,7 +148,7 @@ export class ClusterClients {
   shareOf(session: Connection): Share | undefined {
     const told = this.#told.get(session.clientName);
     const up = told?.at(-1);
-    // A Redis Cluster has one database.
+    // Redis Cluster supports only database 0.
     if (told === undefined || up === undefined || session.server.database.index !== 0) return undefined;
     const seen = this.#seenOf(session);
     const isOwn = told.map((list) => this.#shareIn(list));
@@ -164,8 +171,8 @@ export class ClusterClients {
   }
 
   /**
-   * Whether the client is sending this query to every node now, to add up the replies. `shareOf` can't detect this if many clients with the
-   * same library and host send no keys and only count subscribers.
+   * Whether the client is currently sending this query to every node, in order to merge the replies. `shareOf` can't detect this case if
+   * many clients share a host and library, send no keys, and only query subscriber counts.
    */
   async isAskingAll(session: Connection, question: string): Promise<boolean> {
     if (!this.knows(session)) return false;
@@ -177,7 +184,7 @@ export class ClusterClients {
     return (await this.#publish(asked)) > 0;
   }
 
-  /** Forgets a client that has closed its last connection. */
+  /** Called when a connection closes. Forgets the client if it has no connection to any node after a grace period. */
   onClosed(session: Connection): void {
     const { clientName: client } = session;
     if (!this.#told.has(client)) return;

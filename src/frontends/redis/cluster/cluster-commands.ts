@@ -1,6 +1,6 @@
 /**
  * `CLUSTER` and the other commands that cluster-mode clients send. Each node is presented as a master without replicas, and the slots are
- * divided among the nodes. So clients spread their load, and switch to the other nodes when a node fails.
+ * divided among the nodes. Clients therefore spread their load across the nodes, and fail over when a node is down.
  */
 
 import { readsAsDeleted } from '../../../core/record/record.ts';
@@ -29,8 +29,8 @@ const syntax =
   'SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id';
 
 /**
- * These clients enter cluster mode automatically if `CLUSTER` succeeds. StackExchange.Redis then refuses multi-key commands, and
- * RedisInsight shows each key once per node.
+ * Clients to which `CLUSTER` is refused, because they enter cluster mode automatically if it succeeds. In cluster mode, StackExchange.Redis
+ * refuses multi-key commands, and RedisInsight shows each key once per node.
  */
 const unaskedClients = { libraries: /^SE\.Redis/, names: /^redisinsight-/ };
 
@@ -48,7 +48,11 @@ export const clusterCommands: readonly Command[] = [
     { needsConnection: true, run: () => okReply },
   ),
   readingAt('readonly', 'Serves reads from the local region, which is the default.', false),
-  readingAt('readwrite', 'Sends reads to the home region of their keys, like writes.', true),
+  readingAt(
+    'readwrite',
+    'Forwards reads to the region that executes writes to their keys (the home region).',
+    true,
+  ),
 ];
 
 function readingAt(name: string, summary: string, readsHome: boolean): Command {
@@ -80,7 +84,7 @@ const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syn
   slaves: replicas,
 });
 
-/** The topology for a cluster-mode client. Resolves once all nodes know which topology the client gets. */
+/** Returns the topology for a cluster-mode client, after announcing to all nodes which topology the client receives. */
 async function toldView(session: Session): Promise<ClusterView> {
   const up = new ClusterView(session).nodes.filter(({ isUp }) => isUp);
   await session.server.clusterClients.tell(session, up);
@@ -143,7 +147,8 @@ function nodeLine({ id, host, port, isMyself, isUp, slots }: NodeView): string {
 function clusterInfo(session: Session): string {
   const { nodes } = new ClusterView(session);
   const fields = {
-    // `ok` even without a quorum: on `fail`, ioredis queues its commands and reconnects forever. This node refuses the commands instead.
+    // Report `ok` even without a quorum, because `fail` makes ioredis queue its commands and reconnect forever. With `ok`, the commands
+    // reach this node and fail with an error.
     cluster_state: 'ok',
     cluster_slots_assigned: slotCount,
     cluster_slots_ok: slotCount,
@@ -159,7 +164,7 @@ function clusterInfo(session: Session): string {
     .join('');
 }
 
-/** Always empty, since each node is a master. */
+/** `CLUSTER REPLICAS`. The list is always empty, since every node is presented as a master. */
 function replicas(session: Session, [, , id = none]: Words): Reply {
   const text = id.toString('latin1');
   if (new ClusterView(session).nodes.some((node) => node.id === text)) return arrayReply([]);

@@ -7,7 +7,7 @@
 
 export const slotCount = 16_384;
 
-/** A node as clients reach it; its workers share the address. */
+/** A node and its client address. `ids` has the id of each of the node's workers, which all share that address. */
 export interface ClusterMember {
   readonly ids: readonly string[];
   readonly host: string;
@@ -48,7 +48,7 @@ function divided<Node>(
     .filter((range) => range.from <= range.to);
 }
 
-/** The slot of a key: the checksum of the key, or of its hash tag (`{user}:name`). */
+/** The slot of a key, derived from the checksum of the key or of its hash tag (`user` in `{user}:name`). */
 export function slotOf(key: Uint8Array): number {
   const open = key.indexOf(0x7b);
   const close = open < 0 ? -1 : key.indexOf(0x7d, open + 1);

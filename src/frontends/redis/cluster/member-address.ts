@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import type { ClusterMember } from './cluster-slots.ts';
 
-/** The two ends of a client's connection, as `host:port`. */
+/** The remote and local addresses of a client's connection, as `host:port`. */
 export interface ClientRoute {
   readonly server: { readonly machineHost: string | undefined };
   readonly address: string;
@@ -15,13 +15,13 @@ export function reachable(
   member: ClusterMember,
   { server, address, localAddress }: ClientRoute,
 ): ClusterMember {
-  // On a container's host, the names of other containers don't resolve, but their ports are published.
+  // The client runs on the container's host machine. Container names don't resolve there, but their ports are published on localhost.
   if (hostOf(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
-  // A node that listens on all interfaces gets the address to which the client has connected.
+  // If a node listens on all interfaces, advertise the address to which the client has connected.
   return /^(?:|0\.0\.0\.0|::)$/.test(member.host) ? { ...member, host: hostOf(localAddress) } : member;
 }
 
-/** 40 hexadecimal digits, as clients expect them. */
+/** Converts a node id to the Redis Cluster format of 40 hexadecimal digits. */
 export function clusterIdOf(id: string): string {
   return createHash('sha1').update(id).digest('hex');
 }

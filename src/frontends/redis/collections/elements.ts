@@ -1,4 +1,4 @@
-/** Converts the elements of collections (fields, members and list items) from command arguments, and to size-limited replies. */
+/** Converts command arguments to collection elements (fields, members and list items), and elements to size-limited replies. */
 
 import { clientLimits } from '../../client-limits.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -8,7 +8,7 @@ import { sizeText } from '../../../core/size-text.ts';
 
 const { clientOutputBytesMax: bytesMax } = clientLimits;
 
-/** An argument as the binary text that collections store. */
+/** Converts an argument to the string form that collections store, with one character per byte. */
 export function textOf(word: Buffer | undefined): BinaryText {
   return word?.toString('latin1') ?? '';
 }
@@ -23,7 +23,7 @@ export function arrayOf<Element>(elements: Iterable<Element>, replyOf: (element:
   return arrayReply(bounded(elements, (element) => [replyOf(element)]).flat());
 }
 
-/** `arrayOf` for pairs of a name and its value or score. */
+/** Like `arrayOf`, but each element becomes a pair: a name, and its value or score. */
 export function pairsOf<Element>(
   elements: Iterable<Element>,
   pairOf: (element: Element) => readonly [Reply, Reply],
@@ -31,7 +31,7 @@ export function pairsOf<Element>(
   return { kind: 'pairs', entries: boundedPairs(elements, pairOf) };
 }
 
-/** The pairs of `pairsOf`, without a reply around them. */
+/** Like `pairsOf`, but returns the bare pairs instead of a reply. */
 export function boundedPairs<Element>(
   elements: Iterable<Element>,
   pairOf: (element: Element) => readonly [Reply, Reply],
@@ -44,7 +44,7 @@ export function takenOf(elements: Iterable<BinaryText>): BinaryText[] {
   return bounded(elements, (element) => [{ kind: 'text', text: element }] as const).map(([{ text }]) => text);
 }
 
-/** Refuses an element count whose reply would be too large even if every element were empty. */
+/** Throws `CommandError` if a reply with `count` elements would be too large even if every element were empty. */
 export function checkReplyCount(count: number): void {
   if (count * argumentOverheadBytes > bytesMax) throw tooMuch();
 }
@@ -53,7 +53,10 @@ function tooMuch(): CommandError {
   return new CommandError(`ERR the reply exceeds ${sizeText(bytesMax)}; request fewer elements at once`);
 }
 
-/** Converts elements to replies. Throws `CommandError` beyond the client's output limit, but always allows a single element. */
+/**
+ * Converts elements to replies. Throws `CommandError` if their total size exceeds the client output limit. A single element is always
+ * allowed.
+ */
 function bounded<Element, Replies extends readonly Reply[]>(
   elements: Iterable<Element>,
   repliesOf: (element: Element) => Replies,

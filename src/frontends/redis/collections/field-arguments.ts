@@ -1,4 +1,4 @@
-/** Parses `FIELDS numfields field [field ...]` and the options around it, with the errors of Redis. */
+/** Parses `FIELDS numfields field [field ...]` and the options around it, with the same errors as Redis. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { integerIn } from '../../values/whole-number.ts';
@@ -9,20 +9,20 @@ import { textOf } from './elements.ts';
 export interface FieldSyntax {
   /** The position of the first option, or of `FIELDS`. */
   readonly from?: number;
-  /** Sets of options that exclude each other, in lower case. */
+  /** Groups of mutually exclusive options, in lower case. */
   readonly choices?: readonly (readonly string[])[];
-  /** Each field is followed by its value. */
+  /** Whether each field is followed by its value. */
   readonly hasValues?: boolean;
 }
 
 export interface FieldArguments {
   readonly names: readonly BinaryText[];
   readonly values: readonly BinaryText[];
-  /** The options, with their argument where they have one. */
+  /** The given options, each mapped to its argument if it takes one. */
   readonly options: ReadonlyMap<string, Buffer | undefined>;
 }
 
-/** Throws `CommandError`. As in Redis 8.4, options may come before or after the fields. */
+/** Parses the fields and options, or throws `CommandError`. As in Redis 8.4, options may come before or after the fields. */
 export function fieldArgumentsOf(
   words: Words,
   { from = 2, choices = [], hasValues = false }: FieldSyntax = {},

@@ -1,6 +1,6 @@
 /**
- * Hash field expiry: the `HEXPIRE` family of Redis 7.4, `HGETEX` and `HSETEX`. Like the expiry of a key, it is set and checked against the
- * clocks of a majority of nodes (core/time-bounds.ts).
+ * Hash field expiry: the `HEXPIRE` family of Redis 7.4, `HGETEX` and `HSETEX`. Like a key's expiry, a field's expiry is set and checked
+ * against the clocks of a majority of nodes (core/time-bounds.ts).
  */
 
 import { hasPassed, remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
@@ -16,7 +16,7 @@ import { arrayOf, elementReply } from './elements.ts';
 import { fieldArgumentsOf, type FieldArguments } from './field-arguments.ts';
 import { fieldsFor } from './hash-commands.ts';
 
-/** The replies for one field. */
+/** The per-field result codes. */
 const replies = { missing: -2, noExpiry: -1, unmet: 0, set: 1, deleted: 2 } as const;
 /** The expiry that a command sets: wall-clock milliseconds, or `passed` for a time in the past, which deletes the field. */
 type NewExpiry = number | 'passed';
@@ -60,7 +60,7 @@ function expireCommand(call: string, option: ExpiryOption, when: string): Comman
   return defineCommand(
     `${call} [NX | XX | GT | LT] ${fieldList}`,
     'hash write fast 7.4.0',
-    `Sets the expiry of fields ${when}. Returns per field: 1 if set, 2 if deleted, 0 if the condition is not met, -2 if missing.`,
+    `Sets the expiry of fields ${when}. For each field, returns 1 if set, 2 if deleted, 0 if the condition is not met, -2 if missing.`,
     { event: '', onKey: (cell, words) => expire(cell, words, option) },
   );
 }
@@ -173,7 +173,10 @@ function instantFor(
   return instantOf(option, amount, { time, command: optionOf(command) });
 }
 
-/** Throws if the expiry can't be evaluated or stored, so call it before making any change. */
+/**
+ * Converts an expiry time to a `NewExpiry`. Throws if the time can't be compared with the clocks, or if the cluster can't store field
+ * expiries yet. Call it before making any change.
+ */
 function newExpiryOf(cell: KeyCell, atMs: number): NewExpiry {
   if (hasPassed(atMs, cell.time)) return 'passed';
   cell.checkFieldExpiry();

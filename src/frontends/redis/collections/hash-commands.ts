@@ -14,7 +14,7 @@ import { cursorOf, emptyScan, scanReply } from './scan-elements.ts';
 import { fieldArgumentsOf } from './field-arguments.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
-const wholeHash = 'It reads the whole hash. HSCAN reads it in parts';
+const wholeHash = 'The command reads the whole hash. Use HSCAN to read it incrementally';
 
 export const hashCommands: readonly Command[] = [
   defineCommand(
@@ -160,12 +160,14 @@ export const hashCommands: readonly Command[] = [
   ),
 ];
 
-/** The hash; empty if the key does not exist. */
+/** Returns the key's hash, or an empty hash if the key does not exist. */
 function fieldsOf(cell: KeyCell): Hash {
   return cell.as('hash') ?? new Hash();
 }
 
-/** `fieldsOf` for a command on these fields. For a large hash, fetches all missing pages in one batch. */
+/**
+ * Like `fieldsOf`, but also prefetches the named fields. A large hash is stored in pages, and the required pages are fetched in one batch.
+ */
 export function fieldsFor(cell: KeyCell, names: readonly BinaryText[]): Hash {
   const fields = fieldsOf(cell);
   fields.prepare(names);

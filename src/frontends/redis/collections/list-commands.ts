@@ -62,7 +62,7 @@ export const listCommands: readonly Command[] = [
     'list readonly 1.0.0',
     'Returns the elements in a range of indexes.',
     {
-      effort: 'It reads many items. A shorter range is quicker',
+      effort: 'The command reads many elements. Request a smaller range',
       onKey: (cell, words) => {
         const bounds = boundsOf(words[2], words[3]);
         const items = itemsOf(cell);
@@ -94,7 +94,7 @@ export const listCommands: readonly Command[] = [
   defineCommand(
     'lrem key count element',
     'list write 1.0.0',
-    'Removes up to count matching elements: from the tail if count is negative, and all if count is 0.',
+    'Removes up to count matching elements. A negative count searches from the tail, and 0 removes all matches.',
     removeEqual,
   ),
   defineCommand(
@@ -191,7 +191,7 @@ function rankOf(word: Buffer): number {
   );
 }
 
-/** The positions of the items that equal `wanted`, at most `countMax`. */
+/** Returns the positions of up to `countMax` items that equal `wanted`. */
 function positionsOf(items: Iterable<BinaryText>, wanted: BinaryText, countMax = Infinity): number[] {
   const positions: number[] = [];
   let position = 0;

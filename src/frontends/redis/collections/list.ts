@@ -8,7 +8,7 @@ import type { KeyCell } from '../key-cell.ts';
 
 export type End = 'head' | 'tail';
 
-/** The list; empty if the key does not exist. */
+/** Returns the key's list, or an empty list if the key does not exist. */
 export function itemsOf(cell: KeyCell): List {
   return cell.as('list') ?? new List();
 }

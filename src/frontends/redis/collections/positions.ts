@@ -7,7 +7,7 @@ import { integerIn } from '../../values/whole-number.ts';
 
 const longMax = 2n ** 63n - 1n;
 
-/** A non-negative count. Throws `CommandError` with `message` for any other input. */
+/** Parses a non-negative count. Throws `CommandError` with `message` for any other input. */
 export function countOf(
   word: Buffer | undefined,
   message = 'value is out of range, must be positive',
@@ -17,7 +17,7 @@ export function countOf(
   return Number(count);
 }
 
-/** A count whose sign is a direction. Throws `CommandError` for -2^63, whose negation exceeds 64 bits. */
+/** Parses a count whose sign selects a direction or mode. Throws `CommandError` for -2^63, whose negation overflows 64 bits. */
 export function signedCountOf(word: Buffer | undefined): number {
   const count = wholeNumberOf(word);
   if (count === -longMax - 1n) {
@@ -26,7 +26,7 @@ export function signedCountOf(word: Buffer | undefined): number {
   return Number(count);
 }
 
-/** The first and last position that a client asks for; negative ones count from the end. */
+/** Parses an inclusive start and stop index. Negative indexes count from the end. */
 export function boundsOf(start: Buffer | undefined, stop: Buffer | undefined): readonly [number, number] {
   return [integerOf(start), integerOf(stop)];
 }

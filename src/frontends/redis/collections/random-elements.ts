@@ -8,7 +8,9 @@ import { checkReplyCount } from './elements.ts';
 import { signedCountOf } from './positions.ts';
 
 export interface RandomRequest {
-  /** Undefined if no count is given: the reply is one element, not an array. If negative, elements may repeat. */
+  /**
+   * The number of elements to return. If negative, elements may repeat. If undefined, the reply is a single element instead of an array.
+   */
   readonly count: number | undefined;
   /** Whether values or scores are returned with the names. */
   readonly withPartners: boolean;
@@ -24,12 +26,12 @@ export function randomRequestOf(words: Words, option: 'withvalues' | 'withscores
   return { count, withPartners: true };
 }
 
-/** One random element. The collection must not be empty. */
+/** Returns one random element. The collection must not be empty. */
 export function chooseOne<Element>(cell: KeyCell, elements: Positioned<Element>): Element {
   return elements.at(Math.floor(cell.random() * elements.length)) as Element;
 }
 
-/** Up to `count` distinct random elements. For a negative count, exactly `-count` elements, which may repeat. */
+/** Yields up to `count` distinct random elements. For a negative count, yields exactly `-count` elements, which may repeat. */
 export function* choose<Element>(
   cell: KeyCell,
   elements: Positioned<Element>,
@@ -42,7 +44,7 @@ export function* choose<Element>(
     return;
   }
   const isAll = count >= elements.length;
-  // A partial Fisher-Yates shuffle: maps a position to the element that was swapped into it.
+  // A partial Fisher-Yates shuffle. `moved` maps each swapped position to the original index of the element that is now there.
   const moved = new Map<number, number>();
   for (let chosen = 0; chosen < Math.min(count, elements.length); chosen++) {
     const index = isAll ? chosen : chosen + Math.floor(cell.random() * (elements.length - chosen));

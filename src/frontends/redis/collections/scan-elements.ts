@@ -1,6 +1,7 @@
 /**
- * `HSCAN`, `SSCAN` and `ZSCAN`. A collection that Redis would store in a compact encoding is returned whole, with cursor 0. Any other
- * collection is returned in the order of the hashes of its names, and the cursor is the hash at which the next page starts.
+ * `HSCAN`, `SSCAN` and `ZSCAN`. A collection that Redis would store in a compact encoding is returned whole, with cursor 0. A larger
+ * collection is returned in pages, ordered by the hash code of each field or member name. The cursor is the hash code at which the next
+ * page starts.
  */
 
 import type { Hash } from '../../values/collections/hash.ts';
@@ -13,9 +14,9 @@ import { matchesGlob } from '../../../core/glob.ts';
 import { arrayReply, CommandError, textReply, type Reply } from '../reply.ts';
 import { elementReply } from './elements.ts';
 
-/** As in Redis. */
+/** The default `COUNT`, as in Redis. */
 const countDefault = 10;
-/** A larger page would delay other clients. */
+/** The maximum `COUNT`. A larger page would delay other clients. */
 const countMax = 10_000;
 
 /** Parses the cursor of a scan. Throws `CommandError` if it is invalid. */
@@ -24,7 +25,7 @@ export function cursorOf(words: Words): number {
   const isNumber = /^(?:[+-]?\d+)?$/.test(text);
   const cursor = isNumber ? BigInt(text.replace(/^[+-]/, '')) : 1n << 64n;
   if (cursor >= 1n << 64n) throw new CommandError('ERR invalid cursor');
-  // No scan returns a cursor above 32 bits, so such a cursor starts a new scan.
+  // Scans only return 32-bit cursors, so treat a larger cursor as the start of a new scan.
   return cursor > 0xffff_ffffn ? 0 : Number(cursor);
 }
 

@@ -41,7 +41,7 @@ export const setCommands: readonly Command[] = [
     },
   ),
   defineCommand('smembers key', 'set readonly 1.0.0 nondeterministic_output_order', 'Returns all members.', {
-    effort: 'It reads the whole set. SSCAN reads it in parts',
+    effort: 'The command reads the whole set. Use SSCAN to read it incrementally',
     onKey: (cell) => ({
       kind: 'set',
       items: itemsOf(arrayOf(membersOf(cell).keys(), elementReply)),
@@ -56,7 +56,7 @@ export const setCommands: readonly Command[] = [
   defineCommand(
     'smismember key member [member ...]',
     'set readonly fast 6.2.0',
-    'Returns for each member 1 if it is in the set, and 0 otherwise.',
+    'For each member, returns 1 if it is in the set, and 0 otherwise.',
     (cell, words) => {
       const names = words.slice(2).map(textOf);
       const members = membersFor(cell, names);
@@ -90,12 +90,14 @@ export const setCommands: readonly Command[] = [
   ),
 ];
 
-/** The set; empty if the key does not exist. */
+/** Returns the key's set, or an empty set if the key does not exist. */
 export function membersOf(cell: KeyCell): MemberSet {
   return cell.as('set') ?? new MemberSet();
 }
 
-/** `membersOf` for a command on these members. For a large set, fetches all missing pages in one batch. */
+/**
+ * Like `membersOf`, but also prefetches the named members. A large set is stored in pages, and the required pages are fetched in one batch.
+ */
 function membersFor(cell: KeyCell, names: readonly BinaryText[]): MemberSet {
   const members = membersOf(cell);
   members.prepare(names);

@@ -20,7 +20,7 @@ export const sortedSetCommands: readonly Command[] = [
   defineCommand(
     'zadd key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
     'sorted-set write fast 1.2.0 denyoom',
-    'Adds members to a sorted set, or updates their scores. Returns the number of new members; with CH, of new and updated members.',
+    'Adds members to a sorted set, or updates their scores. Returns the number of new members. With CH, also counts updated members.',
     {
       isRepeatable: (words) => !addOptions.has(optionOf(words[2])),
       elements: { each: 2, from: firstScoreIn, check: (score) => doubleOf(score) },
@@ -144,7 +144,7 @@ function firstScoreIn(words: Words): number {
   return first;
 }
 
-/** Throws `CommandError` for options that exclude each other. */
+/** Throws `CommandError` if incompatible options are combined. */
 function checkTogether(given: ReadonlySet<string>, count: number): void {
   const [nx, gt, lt] = ['nx', 'gt', 'lt'].map((option) => given.has(option));
   if (nx && given.has('xx')) {
@@ -171,7 +171,7 @@ function nextScoreOf(
   return (given.has('gt') && next <= held) || (given.has('lt') && next >= held) ? undefined : next;
 }
 
-/** Counts from the lowest score, or from the highest. */
+/** Replies with a member's rank, counted from the lowest score (`min`) or from the highest (`max`). */
 function rankOf(cell: KeyCell, words: Words, from: 'min' | 'max'): Reply {
   if (words.length > 4) throw wrongArguments(optionOf(words[0]));
   const withScore = words.length === 4;

@@ -1,4 +1,4 @@
-/** Commands on a range of a sorted set: `ZRANGE`, its predecessors, and commands that count or remove members. */
+/** Commands on a range of a sorted set: `ZRANGE`, its legacy variants, and commands that count or remove members. */
 
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command.ts';
@@ -17,7 +17,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
     'sorted-set readonly 1.2.0',
     'Returns the members in a range of ranks, scores or names.',
     {
-      effort: 'It reads many members. A shorter range is quicker',
+      effort: 'The command reads many members. Request a smaller range',
       onKey: (cell, words) => readRange(cell, words, {}),
     },
   ),
@@ -92,7 +92,7 @@ interface RangeDirection {
 interface RangeRequest extends Required<RangeDirection> {
   readonly withScores: boolean;
   readonly offset: number;
-  /** Negative for all. */
+  /** The maximum number of members to return; negative for no limit. */
   readonly limit: number;
 }
 
@@ -122,7 +122,7 @@ export function selectedIn(
   if (!isReverse) {
     return { members: elements.slice(start + offset, Math.min(end, start + offset + count)), withScores };
   }
-  // In reverse, positions count from the end.
+  // With `REV`, ranks count from the highest score.
   if (kind === 'rank') [start, end] = [size - end, size - start];
   const first = Math.max(start, end - offset - count);
   return { members: elements.slice(first, Math.max(first, end - offset)).toReversed(), withScores };

@@ -12,7 +12,7 @@ export type RangeKind = 'rank' | 'score' | 'lex';
 /** Finds the ranks of the members in a range. */
 export type Selection = (set: SortedSet) => TreeRange;
 
-/** Sorts after every member, since members consist of bytes. */
+/** A string that sorts after every member, since each character of a member is at most 0xff. */
 const beyondBytes = '\u0100';
 
 /** Parses the bounds of a range. Throws `CommandError`. */
@@ -33,18 +33,21 @@ export function selectionOf(kind: RangeKind, low: Buffer | undefined, high: Buff
   }
 }
 
-/** A score bound. A leading `(` makes it exclusive. */
+/** Parses a score bound. A leading `(` makes it exclusive. */
 function scoreBoundOf(word: Buffer | undefined): RangeEnd<number> {
   const text = word?.toString('latin1') ?? '';
   const isOpen = text.startsWith('(');
   const number = isOpen ? text.slice(1) : text;
-  // C reads an empty string as zero.
+  // Redis parses the bound with `strtod`, which reads an empty string as zero.
   const value = number === '' ? 0 : doubleIn(number);
   if (value === undefined) throw new CommandError('ERR min or max is not a float');
   return { value, isOpen };
 }
 
-/** A lexicographical bound. `-` and `+` are below and above all members. Other bounds start with `[` (inclusive) or `(` (exclusive). */
+/**
+ * Parses a lexicographical bound. `-` sorts before all members, and `+` after them. Other bounds start with `[` (inclusive) or `(`
+ * (exclusive).
+ */
 function lexBoundOf(word: Buffer | undefined, { isLow }: { readonly isLow: boolean }): RangeEnd<BinaryText> {
   const text = word?.toString('latin1') ?? '';
   if (text === '-') return { value: '', isOpen: !isLow };

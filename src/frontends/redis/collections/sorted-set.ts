@@ -1,4 +1,4 @@
-/** Operations on the members of a sorted set and their replies, shared by all sorted set commands. */
+/** Helpers shared by all sorted set commands, which read members, remove members and build replies. */
 
 import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -6,15 +6,18 @@ import type { KeyCell } from '../key-cell.ts';
 import { CommandError, nullReply, type Reply } from '../reply.ts';
 import { elementReply } from './elements.ts';
 
-/** Removing this many members from a large set takes about half a second, during which the node does nothing else. */
+/** Maximum members that one command may remove from a large sorted set. Removing this many blocks the node for about half a second. */
 const removedMax = 50_000;
 
-/** The sorted set; empty if the key does not exist. */
+/** Returns the key's sorted set, or an empty one if the key does not exist. */
 export function scoresOf(cell: KeyCell): SortedSet {
   return cell.as('zset') ?? new SortedSet();
 }
 
-/** `scoresOf` for a command on these members. For a large set, fetches all missing pages in one batch. */
+/**
+ * Like `scoresOf`, but also prefetches the named members. A large sorted set is stored in pages, and the required pages are fetched in one
+ * batch.
+ */
 export function scoresFor(
   cell: KeyCell,
   names: readonly BinaryText[],
@@ -34,13 +37,13 @@ export function removeMembers(cell: KeyCell, names: readonly BinaryText[]): numb
   return removed;
 }
 
-/** Refuses to remove more than `removedMax` members of a large set, before they are read. */
+/** Throws `CommandError` if more than `removedMax` members would be removed from a large sorted set. Call it before reading the members. */
 export function checkRemoval({ isLong }: SortedSet, count: number): void {
   if (!isLong || count <= removedMax) return;
-  throw new CommandError(`ERR this would remove ${count} members; remove at most ${removedMax} at once`);
+  throw new CommandError(`ERR cannot remove ${count} members in one command; the limit is ${removedMax}`);
 }
 
-/** Removes `count` members with the lowest scores, or with the highest, and returns them. */
+/** Removes and returns up to `count` members with the lowest (`min`) or highest (`max`) scores. */
 export function takeMembers(cell: KeyCell, count: number, end: 'min' | 'max'): readonly ScoredMember[] {
   const scores = scoresOf(cell);
   const { size, elements } = scores;
@@ -54,7 +57,7 @@ export function takeMembers(cell: KeyCell, count: number, end: 'min' | 'max'): r
   return taken;
 }
 
-/** The score of a member; -0 is shown as 0. */
+/** The reply for a member's score, or null if the member is missing. -0 is returned as 0. */
 export function scoreReply(score: number | undefined): Reply {
   return score === undefined ? nullReply : { kind: 'double', value: score + 0 };
 }

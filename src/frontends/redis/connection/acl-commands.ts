@@ -20,7 +20,7 @@ const passwordBits = { usual: 256, max: 4_096 } as const;
 /** The default user with all permissions, which is shown if no users are configured. */
 const everything: UserEntry = { name: defaultUser, read: [], write: [''], isMonitor: true, isAdmin: true };
 
-/** `commands` returns the whole table of commands. */
+/** Defines the `ACL` command. `commands` returns the full command table. */
 export function aclCommands(commands: () => readonly Command[]): readonly Command[] {
   const run = bySubcommand<Session, Reply>(`acl ${syntax}`, {
     whoami: ({ user }) => textReply(user?.name ?? defaultUser),
@@ -70,7 +70,8 @@ function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
     prefixes.map((prefix) => `${sign}${prefix.replaceAll(/[\\*?[\]]/g, String.raw`\$&`)}*`);
   return {
     flags: ['on', ...(user.isForStrangers ? ['nopass'] : [])],
-    // Redis shows SHA-256 hashes. Here only tokens are stored as SHA-256; passwords use a hash that is harder to crack, and are not shown.
+    // Redis lists the SHA-256 hash of each password. Here only tokens are hashed with SHA-256. Passwords use a slower hash, so they are not
+    // listed.
     passwords: token === undefined ? [] : [Buffer.from(token.slice(8), 'base64').toString('hex')],
     commands: ['+@all', ...exceptionsOf(user, all)].join(' '),
     keys: [...rules('~', isAdmin ? [''] : write), ...rules('%R~', isAdmin ? [] : read)].join(' '),
@@ -79,12 +80,12 @@ function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
 }
 
 /**
- * The ACL rules that deny commands to a user regardless of keys. A command's rule is followed by rules for those subcommands that are
- * exceptions to it.
+ * Returns the ACL rules for the commands that a user may not run on any key, such as `-name`. If a subcommand's permission differs from its
+ * command's, it gets its own rule, `+name|sub` or `-name|sub`.
  */
 function exceptionsOf(user: User, commands: readonly Command[]): readonly string[] {
   return commands.flatMap(({ name, permissions, keys }) => {
-    // Access to keys is expressed by the key patterns.
+    // Skip commands that need only key permissions, since the key patterns cover them.
     if (keys !== undefined && !permissions.has('')) return [];
     const mayUsual = isAllowed(user, permissions.get(''), []);
     const others = [...permissions].filter(([, needed]) => isAllowed(user, needed, []) !== mayUsual);
@@ -114,7 +115,7 @@ function describe(entry: UserEntry, all: readonly Command[]): Reply {
   });
 }
 
-/** The categories, or the names of the commands in one. */
+/** Lists all ACL categories, or the commands in `category` if it is given. */
 function listed(commands: readonly Command[], category: Buffer | undefined): readonly string[] {
   if (category === undefined) return categories;
   const name = optionOf(category);

@@ -1,5 +1,6 @@
 /**
- * Runs the calls of a client that has no Redis connection to this node (HTTP, or another region), with the same concurrency as a pipeline.
+ * Runs commands that arrive over HTTP or from another region, rather than on a Redis connection. They run with the same ordering and
+ * concurrency as a pipeline.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -13,13 +14,16 @@ import { pendingOf, PendingReply, type Requester } from './pending-reply.ts';
 /** A single call or a transaction. `words` is undefined for a transaction. */
 export interface CallAside {
   readonly words?: readonly Buffer[];
-  /** A thrown error becomes the reply. */
+  /** Executes the call. If it fails, the error becomes the reply. */
   readonly run: () => Promise<Reply>;
 }
 
-/** Options for a client that must get a reply to every call, however many it sends at once. */
+/** Options for a client that must get a reply to every call, even if the replies exceed the size limit. */
 interface WholeRequest {
-  /** Errors used beyond the reply size limit: `tooLong` for a call that has run, `notRead` for a read-only call that is skipped. */
+  /**
+   * The errors that replace replies once the size limit is exceeded. `tooLong` is for a call that was executed, and `notRead` is for a
+   * read-only call that was skipped.
+   */
   readonly tooLong: Reply;
   readonly notRead: Reply;
   readonly slices: TimeSlices;
@@ -33,7 +37,10 @@ export class CallsAside implements Requester {
   #ended = 0;
   #onEnd = (): void => {};
 
-  /** All replies stay in memory until the last one arrives, up to a size limit. Without `whole`, no call starts beyond that limit. */
+  /**
+   * All replies stay in memory until the last one arrives, so their total size is limited. If `whole` is omitted, no further call starts
+   * once the limit is exceeded.
+   */
   constructor(session: Session, whole?: WholeRequest) {
     this.session = session;
     this.#whole = whole;
@@ -44,7 +51,7 @@ export class CallsAside implements Requester {
     const begun: PendingReply[] = [];
     for (const { words, run } of calls) {
       if (this.#whole?.slices.isOver === true) await this.#whole.slices.next();
-      // A transaction runs alone.
+      // A transaction must not run concurrently with other calls.
       const pending = words === undefined ? new PendingReply(this) : pendingOf(this, words, 0);
       while (pending.reply === undefined && !this.#mayBegin(pending)) await this.#nextEnd();
       if (this.#isFull && this.#whole === undefined) break;
@@ -74,7 +81,7 @@ export class CallsAside implements Requester {
   }
 
   #mayBegin(next: PendingReply): boolean {
-    // Each read may return a value of the maximum size.
+    // Allow fewer concurrent reads than other calls, since each read may return a value of the maximum size.
     const runningMax =
       next.access === 'read' ? keysAtOnce(this.#ended, this.#replyBytes) : clientLimits.clientPipelineMax;
     return (this.#whole === undefined || this.#queue.running < runningMax) && this.#queue.allows(next);

@@ -68,12 +68,12 @@ export const clientCommands: readonly Command[] = [
 
 function client(session: Session, words: Words): Reply | Promise<Reply> {
   const name = optionOf(words[1]);
-  // `CLIENT LIST` shows the subcommand in a field, so record only names without separators.
+  // `CLIENT LIST` prints the subcommand in its `cmd` field, so skip names with characters that could break the line format.
   if (/^[a-z-]+$/.test(name)) session.lastCommand = `client|${name}`;
   return subcommands(session, words);
 }
 
-/** Replies `OK` to a setting that has no effect here. */
+/** Replies `OK` to an `ON`/`OFF` setting that this server accepts but ignores. */
 function accepted(_session: Session, words: Words): Reply {
   if (!/^(?:on|off)$/.test(optionOf(words[2]))) throw syntaxError();
   return okReply;
@@ -100,8 +100,8 @@ function setReplies(session: Session, words: Words): Reply {
 }
 
 /**
- * This node's part of the reply to `CLIENT LIST`, `KILL` or `UNBLOCK`: the lines of its clients, or the number of clients affected. Throws
- * for invalid arguments. `by` is the requesting client, if it is connected to this node.
+ * Executes `CLIENT LIST`, `KILL` or `UNBLOCK` for this node's clients. Returns one line per client, or the number of clients affected.
+ * Throws for invalid arguments. `by` is the requesting client, if it is connected to this node.
  */
 export function answerAboutClients(server: ServerView, words: Words, by?: Session): AnswerAboutClients {
   switch (optionOf(words[1])) {
@@ -115,8 +115,8 @@ export function answerAboutClients(server: ServerView, words: Words, by?: Sessio
 }
 
 /**
- * `answerAboutClients` of all nodes. A cluster-mode client gets only this node's part, since it queries each node and merges the replies
- * itself.
+ * Runs `answerAboutClients` on all nodes and collects the results. A cluster-mode client gets only this node's result, since it queries
+ * each node and merges the replies itself.
  */
 async function answersOfAll(session: Session, words: Words): Promise<readonly AnswerAboutClients[]> {
   const { server } = session;
@@ -131,7 +131,7 @@ async function list(session: Session, words: Words): Promise<Reply> {
 
 /** Replies to `KILL` or `UNBLOCK` with the number of clients affected. */
 async function count(session: Session, words: Words): Promise<Reply> {
-  // Each filter of `KILL` is optional, but a call without any filter would close all connections.
+  // Require at least one filter, since `KILL` without a filter would close all connections.
   if (words.length === 2) throw wrongArguments('client|kill');
   const counts = (await answersOfAll(session, words)).map(Number);
   const sum = counts.reduce((left, right) => left + right);
@@ -141,8 +141,8 @@ async function count(session: Session, words: Words): Promise<Reply> {
 }
 
 /**
- * For a `KILL` that closed nothing: throws if its address or user is unknown. Checked last, since a removed
- * user may still have connections.
+ * Called if `KILL` closed no connection. Throws if the given address or user is unknown. The user is not validated earlier, because a
+ * deleted user may still have connections to close.
  */
 function throwForNone({ access }: ServerView, words: Words): void {
   if (words.length === 3) throw new CommandError('ERR No such client');
@@ -229,13 +229,13 @@ function kill(server: ServerView, words: Words, by: Session | undefined): number
   return chosen.length;
 }
 
-/** A client that kills its own connection gets its reply first. */
+/** Closes a connection. If a client kills its own connection, the reply is sent first. */
 function hangUp(session: Session, by: Session | undefined): void {
   if (session === by) session.closing = true;
   else session.hangUp('killed');
 }
 
-/** Unblocks a client, as if its timeout had expired or with an error. */
+/** Unblocks a client with either a timeout reply or an error. Returns the number of clients unblocked, 0 or 1. */
 function unblock(server: ServerView, words: Words): number {
   const id = wholeNumberOf(words[2]);
   const reason = optionOf(words[3]);
@@ -247,7 +247,7 @@ function unblock(server: ServerView, words: Words): number {
   return waiter === undefined ? 0 : 1;
 }
 
-/** Sets the name that `CLIENT LIST` shows. Throws `CommandError` for a name that would break the list's format. */
+/** Sets the name that `CLIENT LIST` shows. Throws `CommandError` for a name that would break the output format. */
 export function setClientName(session: Session, name: Buffer): void {
   session.name = plainText(name, 'Client names cannot contain spaces, newlines or special characters.');
 }
@@ -266,7 +266,7 @@ function plainText(word: Buffer, refusal: string): string {
   return text;
 }
 
-/** One line of `CLIENT LIST` with every field of Redis 7; 0 for fields without a counterpart here. */
+/** Formats one line of `CLIENT LIST`, with every field of Redis 7. Fields that don't apply to this server are 0. */
 function describe(session: Session): string {
   const { subscriptions } = session;
   const nowMs = session.server.wallNow();

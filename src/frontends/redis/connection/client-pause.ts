@@ -27,7 +27,7 @@ export class ClientPause {
     this.#onEnd = onEnd;
   }
 
-  /** A second pause never shortens the first, or weakens its mode. */
+  /** Starts a pause. If a pause is already in effect, it is never shortened, or downgraded from `all` to `write`. */
   begin(forMs: number, mode: PauseMode): void {
     this.#untilMs = Math.max(this.#untilMs, this.#wallNow() + forMs);
     if (this.mode !== 'all') this.mode = mode;

@@ -19,7 +19,7 @@ interface Server {
 }
 
 const channel = Buffer.from('clients');
-/** A node that takes longer is left out. */
+/** How long to wait for the other nodes. Later replies are omitted from the result. */
 const answerMsMax = 250;
 
 export class ClientsOfNodes {
@@ -38,7 +38,7 @@ export class ClientsOfNodes {
     });
   }
 
-  /** The replies of all other live nodes. */
+  /** Sends a `CLIENT` command to all other live nodes, and collects their replies. */
   async askOthers(words: readonly Buffer[]): Promise<readonly AnswerAboutClients[]> {
     const number = ++this.#questions;
     const answers: AnswerAboutClients[] = [];

@@ -1,6 +1,4 @@
-/**
- * Commands on the connection itself, which need no key: `PING`, `HELLO`, `SELECT`, `QUIT` and others.
- */
+/** Connection commands, which take no key: `PING`, `HELLO`, `SELECT`, `QUIT` and others. */
 
 import type { Command, Scene } from '../command.ts';
 import { optionOf, quotedOf, wrongArguments, type Words } from '../command-words.ts';
@@ -141,7 +139,7 @@ function hello(session: Session, words: Words): Reply | Promise<Reply> {
 
 function greeting(session: Session): Reply {
   return mapReply({
-    // Clients check for this name before they use Redis-only features. `INFO` has more details.
+    // Clients check for this name before they use Redis-only features. `INFO` describes the server in more detail.
     server: textReply('redis'),
     version: textReply(redisVersion),
     proto: integerReply(session.protocol),

@@ -23,7 +23,10 @@ export const loginCommands: readonly Command[] = [
   ),
 ];
 
-/** Authenticates by a name and a password, or by the password of `default` alone. Throws `CommandError` if name or password is wrong. */
+/**
+ * Authenticates with a user name and password, or with only a password as the user `default`. Throws `CommandError` if the credentials are
+ * wrong.
+ */
 export function logIn(session: Session, words: Words): Reply | Promise<Reply> {
   const { access } = session.server;
   const { users } = access;
@@ -52,7 +55,7 @@ export function logIn(session: Session, words: Words): Reply | Promise<Reply> {
       case 'blocked': {
         const seconds = Math.ceil(result.waitMs / 1_000);
         throw new CommandError(
-          `WRONGPASS too many wrong passwords came from this address; try again in ${seconds} seconds`,
+          `WRONGPASS too many failed login attempts from this address; try again in ${seconds} seconds`,
         );
       }
       case 'busy':

@@ -1,6 +1,6 @@
 /**
- * Runs Redis commands that arrive over HTTP. Each runs like the first command of a new connection, and never blocks. With `areTogether`
- * they form a transaction.
+ * Runs Redis commands that arrive over HTTP. Each runs like the first command of a new connection, and never blocks. If `areTogether` is
+ * set, the commands of a request run as one transaction.
  */
 
 import { StoreError } from '../../../core/errors.ts';
@@ -19,7 +19,7 @@ import { Transaction } from '../transactions/transaction.ts';
 import { CallsAside } from './calls-aside.ts';
 import { noteCall } from './noted-calls.ts';
 
-/** See `CommandsByHttp.run`. Throws `FOREIGN_PAGE`. */
+/** Implements `CommandsByHttp.run`. Throws `FOREIGN_PAGE` if a read-only request contains a command that may write. */
 export async function runLoneCalls(server: ServerView, request: CallsByHttp): Promise<Buffer> {
   const { calls, areTogether, isReadOnly = false, user, address, client = 'console' } = request;
   if (isReadOnly && calls.some(mayChange)) throw new StoreError('FOREIGN_PAGE', changeRefused);
@@ -29,7 +29,7 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
   const slices = new TimeSlices();
   const encoder = new ReplyEncoder();
   if (areTogether) return encoded(encoder, await runTogether(session, calls, slices).catch(replyOfThrown));
-  // Encode early: as objects, the pending replies would take several times their size on the heap.
+  // Encode each array or map reply immediately. As an object, it would take several times its encoded size on the heap until it is sent.
   const run = async (words: readonly Buffer[]): Promise<Reply> => {
     const reply = await runOne(session, words);
     return 'items' in reply || 'entries' in reply
@@ -45,7 +45,7 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
 }
 
 const changeRefused =
-  'a browser may not write by GET or HEAD, since any page can trigger these requests; use POST, or send a token';
+  'browsers may not write with GET or HEAD, since any web page can trigger such requests; use POST, or send a token';
 
 /** Keyless commands that are read-only. */
 const reporting: ReadonlySet<string> = new Set(
@@ -57,7 +57,7 @@ function mayChange(words: readonly Buffer[]): boolean {
   try {
     command = commandOf(words);
   } catch {
-    // The call is refused when it runs.
+    // An invalid command changes nothing, since it is rejected when it runs.
     return false;
   }
   // A read-only script may still publish.
@@ -74,7 +74,7 @@ function encoded(encoder: ReplyEncoder, reply: Reply): Buffer {
 }
 
 const notRead = errorReply(
-  'ERR it was not run, since the replies to this request exceed the size limit: send fewer commands at once',
+  'ERR the command was not executed, because the replies to this request exceed the size limit: send fewer commands at once',
 );
 /** Keep the prefix `ERR it was carried out`: the TypeScript client matches it to report the outcome `unknown`. */
 const tooLong = errorReply(
@@ -89,7 +89,7 @@ async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply
       call.command.byKey !== undefined && !session.areGrouped(keysOf(call.command, words));
     if (words.length > keysReadMax && !isKeyByKey()) checkKeysRead([call]);
   } catch (error) {
-    // If it were thrown, the refusal of a write would count as an unknown outcome.
+    // Return the error instead of throwing it. A thrown error would be reported as an unknown outcome, though the command never ran.
     return replyOfThrown(error);
   }
   const beganAtMs = performance.now();
@@ -115,7 +115,7 @@ async function runTogether(
   checkKeysRead(all);
   if (all.filter(({ command }) => command.run !== undefined).length > serverCallsMax)
     throw new CommandError(
-      `ERR a transaction by HTTP has at most ${serverCallsMax} commands such as INFO or SCAN`,
+      `ERR a transaction over HTTP may contain at most ${serverCallsMax} server-wide commands, such as INFO or SCAN`,
     );
   const beganAtMs = performance.now();
   const reply = await new Transaction(0, all).runNoted(session).catch(replyOfThrown);
@@ -129,7 +129,10 @@ async function runTogether(
   return reply;
 }
 
-/** An atomic read holds a few kilobytes per key, and does not yield. Atomic updates have a separate, lower limit. */
+/**
+ * Maximum keys in one atomic read, which needs a few kilobytes of memory per key and does not yield. Atomic updates have a separate, lower
+ * limit.
+ */
 const keysReadMax = 10_000;
 
 /**
@@ -142,10 +145,12 @@ function checkKeysRead(calls: readonly Call[]): void {
   const reads = calls.filter(({ command }) => !command.flags.includes('write'));
   if (reads.reduce((sum, { command, words }) => sum + keysOf(command, words).length, 0) <= keysReadMax)
     return;
-  throw new CommandError(`ERR a command or transaction by HTTP reads at most ${keysReadMax} keys atomically`);
+  throw new CommandError(
+    `ERR a command or transaction over HTTP may read at most ${keysReadMax} keys atomically`,
+  );
 }
 
-/** The command of a call. Throws `CommandError` if it may not run. */
+/** Looks up the command for these arguments. Throws `CommandError` if it is unavailable over HTTP, or if the user may not run it. */
 function callOf(session: Session, words: readonly Buffer[]): Call {
   const command = commandOf(words);
   const { name, needsConnection = [] } = command;

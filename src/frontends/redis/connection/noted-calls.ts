@@ -12,16 +12,16 @@ import {
 import { publicWordsOf, shownWordsOf } from '../admin/shown-words.ts';
 import type { Session } from '../session.ts';
 
-/** As in Redis. */
+/** How many arguments, and how many bytes of each, are recorded. The limits are those of the Redis slow log. */
 const shown = { wordsMax: 32, bytesMax: 128 } as const;
 
 interface FinishedCall {
   readonly reply: Reply;
   readonly tookMs: number;
-  /** The token of a write's only key. */
+  /** The token (hash) of the written key; set only for a single-key write. */
   readonly token?: Token | undefined;
   readonly isWrite: boolean;
-  /** Invoked only if needed. */
+  /** Builds the call. It is a function so that the call is built only if needed. */
   readonly call: () => Call;
 }
 
@@ -33,7 +33,7 @@ export function noteCall(session: Session, { reply, tookMs, token, isWrite, call
   const code = error === undefined ? '' : codeOf(error);
   if (error !== undefined && isFaultOfStore(code))
     recent.noteFailed(failureOf(error, reply, call()), () => finishedCall(session, call(), tookMs));
-  // The write's outcome may be unknown, but this client is the last that may have written.
+  // Record the writer even if the outcome is unknown, since the write may have been applied.
   if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN')) {
     if (token !== undefined) activity.noteWriter(token, session.label);
     if (token === undefined || activity.isWatching) noteChange(session, call());
@@ -42,7 +42,7 @@ export function noteCall(session: Session, { reply, tookMs, token, isWrite, call
   recent.noteSlow(finishedCall(session, call(), tookMs), error && failureOf(error, reply, call()));
 }
 
-/** Finds an error of the store among the replies of a transaction that ran command by command. */
+/** Finds a server-side error in the replies of `EXEC`, for a transaction whose commands ran separately. Prefers an `UNKNOWN` error. */
 function faultAmong(replies: readonly Reply[], { command }: Call): ErrorReply | undefined {
   if (command.name !== 'exec') return undefined;
   const faults = replies
@@ -71,7 +71,7 @@ function failureOf(error: ErrorReply, whole: Reply, { command }: Call): Failure 
   return { ...told, outcome: isPartial ? 'failed' : 'not-applied' };
 }
 
-/** Records which client has changed the keys of a call. If the activity is being watched, also records the command. */
+/** Records this client as the last writer of the call's keys. If a key is open in the web console, also records the command. */
 export function noteChange(session: Session, call: Call): void {
   const { command, words } = call;
   const { activity } = session.server.memory;
@@ -82,7 +82,8 @@ export function noteChange(session: Session, call: Call): void {
     if (!activity.isWatching) continue;
     activity.noteChange(key, session.label, () => {
       const [first = '', ...others] = shownWordsOf(call, shown).map((word) => String(withoutTokens(word)));
-      // A user who may read this key must not see arguments for other keys, nor the arguments of a script.
+      // Record only the command name for a multi-key command or a script. Their arguments may hold data that a viewer of this key is not
+      // allowed to read.
       return keys.length > 1 || command.script !== undefined
         ? [first]
         : [first, ...others.filter((_, at) => words[at + 1] !== name)];

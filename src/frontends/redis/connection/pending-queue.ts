@@ -3,10 +3,11 @@
  *
  * Requests on different keys run concurrently. Requests on the same key keep their order. A request with no key or several keys runs alone.
  * The exceptions:
- * - Plain (non-Paxos) writes of one key overlap: the node timestamps them in order, so the last write wins, and they share an fsync.
- * - Atomic updates of one key, such as `INCR`, and scripts on one key group (keys stored as one unit, such as those with one {hash tag})
- *   overlap, since they are batched in order.
- * - Requests for another region overlap, since that region orders them.
+ * - Blind writes (`SET` without Paxos) of one key run concurrently and share an fsync. The node timestamps them in order, so the last write
+ *   wins.
+ * - Atomic updates of one key, such as `INCR`, run concurrently, since they are batched in order. So do scripts on one key group (keys
+ *   stored as one unit, such as those with the same {hash tag}).
+ * - Requests that are forwarded to another region run concurrently, since that region preserves their order.
  * - A pub/sub message is sent once all earlier requests are done, but later requests don't wait for its delivery.
  * - A write that can wake a blocked client waits for all earlier writes, so that the woken client sees their results.
  */
@@ -21,18 +22,21 @@ export class PendingQueue {
   #tail: PendingReply | undefined;
   length = 0;
   running = 0;
-  /** Bytes of the running requests. */
+  /** The total size of the running requests. */
   runningBytes = 0;
-  /** Running requests with access `alone`. There can be several only if they are batched on the same key group. */
+  /**
+   * The number of running requests that need exclusive access (`alone`). It exceeds 1 only for requests that are batched on the same key
+   * group.
+   */
   #runningAlone = 0;
   #groupOfAlone: Token | undefined;
-  /** Running requests that later requests don't wait for. */
+  /** The number of running requests that don't block later requests (`ahead`). */
   #runningAhead = 0;
-  /** Running requests that go to another region. */
+  /** The number of running requests that are forwarded to another region. */
   #runningAtHome = 0;
   /**
-   * Bit filters of the keys read and written since the connection was last idle, with one bit chosen by each key's token. They rule out
-   * most conflicts without a search through the requests.
+   * 32-bit Bloom filters of the keys read and written since the connection was last idle. Each key's token (hash) selects one bit. The
+   * filters rule out most conflicts without a scan of the queue.
    */
   #readKeys = 0;
   #writtenKeys = 0;
@@ -50,7 +54,8 @@ export class PendingQueue {
     if (head === undefined) return;
     this.head = head.next;
     if (this.head === undefined) this.#tail = undefined;
-    // Unlink the request. Otherwise, once promoted to the old generation, it would keep all later requests in memory.
+    // Unlink the request. If it has been promoted to V8's old generation, the link would keep all later requests in memory until the next
+    // major garbage collection.
     head.next = undefined;
     this.length--;
   }
@@ -128,7 +133,10 @@ export class PendingQueue {
   }
 }
 
-/** Only small plain writes may overlap: a large value is stored in a later event-loop tick, so a later write could overtake it. */
+/**
+ * Whether a request is a small blind write. Large writes must not run concurrently, because a large value is stored in a later event-loop
+ * tick, and a later write could overtake it.
+ */
 function isShortPlainWrite({ isPlain, access, requestBytes }: PendingReply): boolean {
   return isPlain && access === 'write' && requestBytes <= limits.batchBytesMax;
 }

@@ -1,10 +1,11 @@
 /**
- * Distinguishes requests that waited in the kernel while this process was stalled (frozen) from requests that were sent after the stall.
- * The difference matters if the client has disconnected. A request that waited is then dropped (replica/requests/stall-detector.ts). A
- * request sent after the stall still runs, as in Redis: its client has merely closed without waiting for the reply.
+ * Distinguishes requests that sat in kernel buffers while this process was stalled (frozen) from requests that were sent after the stall.
+ * The difference matters if the client has disconnected. A request from before the end of the stall is then dropped
+ * (replica/requests/stall-detector.ts). A request sent after the stall still runs, as in Redis, because its client has merely closed
+ * without waiting for the reply.
  *
- * Open connections are read in the first event-loop tick after the stall. Pending connections are accepted one per tick, so the backlog is
- * empty once a tick accepts none.
+ * Established connections are read in the first event-loop tick after the stall. Connections in the listen backlog are accepted one per
+ * tick, so the backlog is empty once a tick accepts no connection.
  */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
@@ -13,13 +14,13 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 
 /** The diagnostics channel on which Node.js publishes every accepted connection, whatever its protocol. */
 const acceptChannel = 'net.server.socket';
-/** After a pause of the whole machine, the kernel has packets to deliver first. */
+/** How long to wait before draining the backlog. If the whole machine was paused, the kernel must first deliver delayed packets. */
 const deliveryMs = 50;
-/** Event-loop ticks from an accepted connection to its first request, with one to spare. */
+/** The number of event-loop ticks between accepting a connection and reading its first request, plus one as a margin. */
 const quietTurns = 4;
 
 export class StallBacklog {
-  /** The number of stalls whose backlog has been read. Input that is read now was sent after all of them. */
+  /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
   drained = 0;
 
   constructor(node: Pick<NodeApi, 'followStalls'>) {

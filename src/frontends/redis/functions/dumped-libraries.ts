@@ -11,7 +11,7 @@ import type { Libraries } from './library.ts';
 import { refusal } from '../scripts/script-header.ts';
 
 const libraryType = 245;
-/** The version that Redis 7.0 writes. */
+/** The RDB version that Redis 7.0 writes. */
 const formatVersion = 10;
 const footerBytes = 10;
 

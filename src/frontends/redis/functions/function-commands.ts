@@ -34,7 +34,7 @@ const functionSyntax =
   'KILL | DUMP | RESTORE serialized-value [FLUSH | APPEND | REPLACE]';
 
 export function functionCommands(runner: ScriptRunner): readonly Command[] {
-  /** Kept per node, because one process may host several nodes, as in a simulation. */
+  /** The library cache of each node. One process may host several nodes, as in a simulation. */
   const byNode = new WeakMap<NodeApi, StoredLibraries>();
   const librariesOf = ({ node }: Session): StoredLibraries => {
     const stored = byNode.get(node) ?? new StoredLibraries((code) => loadLibrary(code, runner));
@@ -64,7 +64,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
       `scripting ${isReadOnly ? 'readonly 7.0.0 needs:script' : 'write 7.0.0 denyoom'} noscript skip_monitor no_mandatory_keys stale`,
       summary,
       {
-        // Run the call alone: otherwise later pipelined requests would overtake it while it fetches the libraries.
+        // Run the call exclusively. Otherwise, later pipelined requests would overtake it while it fetches the libraries.
         isAlone: () => true,
         prepare,
         isReading: (words) => functionOf(words)?.script.isReadOnly === true,
@@ -74,7 +74,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
   }
 
   return [
-    calling('fcall', 'Calls a function that FUNCTION LOAD has stored. It runs atomically, like EVAL.'),
+    calling('fcall', 'Calls a function loaded with FUNCTION LOAD. It runs atomically, like EVAL.'),
     calling('fcall_ro', 'Calls a read-only function.'),
     defineCommand(
       `function ${functionSyntax}`,

@@ -1,5 +1,5 @@
 /**
- * Function libraries for `FCALL`. Library names and function names are unique within a set of libraries. The error messages are those of
+ * Function libraries for `FCALL`. Library names and function names are unique within a set of libraries. The error messages match those of
  * Redis.
  */
 
@@ -18,14 +18,14 @@ export interface LibraryFunction {
 
 export interface Library {
   readonly name: string;
-  /** The text that was loaded. Its first line names the library. */
+  /** The library's source code. Its first line declares the library's name. */
   readonly code: Buffer;
   readonly functions: readonly LibraryFunction[];
 }
 
 export type Libraries = ReadonlyMap<string, Library>;
 
-/** The name in the first line of a library, such as `#!lua name=limits`. Throws `CommandError` for an invalid line. */
+/** Parses the library name from the first line of the code, such as `#!lua name=limits`. Throws `CommandError` if that line is invalid. */
 export function libraryNameOf(code: Buffer): string {
   if (code.toString('latin1', 0, 2) !== '#!') throw refusal('Missing library metadata');
   const words = splitInlineArguments(code.subarray(0, Math.max(code.indexOf('\n'), 0)));
@@ -49,15 +49,15 @@ export function libraryNameOf(code: Buffer): string {
   return name;
 }
 
-/** A function by its name, in any case. */
+/** Finds a function by name, ignoring case. `name` must be in lower case. */
 export function functionIn(libraries: Libraries, name: string): LibraryFunction | undefined {
   const functions = [...libraries.values()].flatMap((library) => library.functions);
   return functions.find((each) => each.name.toLowerCase() === name);
 }
 
 /**
- * The `held` libraries plus the `added` ones. An added library replaces a library of the same name only if `replaces` is set. Throws
- * `CommandError` for a name conflict.
+ * Merges the `added` libraries into a copy of `held`. An added library replaces a library of the same name only if `replaces` is set.
+ * Throws `CommandError` for a name conflict.
  */
 export function withLibraries(
   held: Libraries,

@@ -11,7 +11,7 @@ import { libraryNameOf, type Library, type LibraryFunction } from './library.ts'
 import { refusal } from '../scripts/script-header.ts';
 
 const beginning = Buffer.from('return _LIBRARY(function(...)');
-/** While it loads, a library can't access keys or publish. */
+/** A stub execution context for loading. While it loads, a library can't access keys or publish messages. */
 const nowhere: OperationOfCells = {
   time: exactTime(0),
   valueBytesMax: 0,
@@ -36,7 +36,7 @@ export function loadLibrary(code: Buffer, runner: ScriptRunner): Library {
   return { name, code, functions };
 }
 
-/** Runs the work without pausing: a library only has to register its functions. */
+/** Runs the script to completion without yielding. This is fast, since a library only has to register its functions. */
 function resultOf(work: Parts<Reply>): Reply {
   try {
     let part = work.next();
@@ -68,7 +68,7 @@ function textIn(reply: Reply | undefined): string | undefined {
   return reply?.kind === 'bulk' ? Buffer.from(reply.value).toString('latin1') : undefined;
 }
 
-/** The wrapper code replaces the library's first line, so that the other lines keep their numbers. */
+/** Wraps a library's code in a script. The wrapper replaces the library's first line, so that line numbers in errors stay correct. */
 function scriptOf(code: Buffer, about: Pick<Script, 'sha' | 'isReadOnly'>, end: string): Script {
   const lines = code.subarray(code.indexOf('\n'));
   return {

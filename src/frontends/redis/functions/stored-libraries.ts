@@ -1,8 +1,8 @@
 /**
  * The function libraries that all nodes share.
  *
- * The libraries are fields of one hash, which is replicated like any other key. A node caches them, and checks for changes by a quorum read
- * before each call. So a library is known everywhere once its load is acknowledged. Concurrent calls share that read.
+ * The libraries are fields of one hash, which is replicated like any other key. Each node caches them, and checks for changes with a quorum
+ * read before each call. Concurrent calls share one read. A library is therefore visible on all nodes once `FUNCTION LOAD` is acknowledged.
  */
 
 import { textOf } from '../collections/elements.ts';
@@ -17,12 +17,15 @@ import type { Libraries, Library } from './library.ts';
 import { inFirstDatabase } from '../databases.ts';
 
 /**
- * The hash that maps each library's name to its code. The field with the empty name holds a version marker, which changes with every
- * update.
+ * The key of the hash that maps each library's name to its code. The field with the empty name holds a version stamp, which changes with
+ * every update.
  */
 export const storedLibrariesKey = Buffer.concat([keptPrefix, Buffer.from('functions')]);
 
-/** Every node holds all libraries in memory. Applications have a few libraries of a few kilobytes each. */
+/**
+ * Limits on the number and total size of libraries, since every node holds them all in memory. A typical application has a few libraries of
+ * a few kilobytes each.
+ */
 const librariesMax = 1_000;
 const codeBytesMax = 8 << 20;
 const stampName = '';
@@ -31,7 +34,7 @@ const stampName = '';
 export type ReadLibrary = (code: Buffer) => Library;
 
 interface Shelf {
-  /** Undefined before the first library. */
+  /** The version stamp of the stored hash; undefined if no library is stored. */
   readonly stamp: string | undefined;
   readonly libraries: Libraries;
 }
@@ -41,7 +44,10 @@ const emptyShelf: Shelf = { stamp: undefined, libraries: new Map() };
 export class StoredLibraries {
   readonly #read: ReadLibrary;
   #known: Shelf = emptyShelf;
-  /** The lookup in flight, and the next lookup, for callers that arrived after the first had started. */
+  /**
+   * The read in flight, and the next read. Callers that arrive during a read share the next one, since the current read may miss a recent
+   * change.
+   */
   #look: Promise<Shelf> = Promise.resolve(emptyShelf);
   #nextLook: Promise<Shelf> | undefined;
 
@@ -50,8 +56,8 @@ export class StoredLibraries {
   }
 
   /**
-   * All libraries loaded before this call. Without a read quorum, returns the libraries of the last lookup, or throws `CommandError` if no
-   * lookup has found any.
+   * Returns the current libraries. If no read quorum is available, returns the cached libraries instead, or throws `CommandError` if
+   * nothing is cached.
    */
   async current(server: ServerView): Promise<Libraries> {
     try {
@@ -62,7 +68,7 @@ export class StoredLibraries {
     }
   }
 
-  /** Updates the libraries by compare-and-set. `edit` may run several times, and throws `CommandError` to refuse. */
+  /** Updates the libraries by compare-and-set. `edit` may run several times, and may throw `CommandError` to abort the update. */
   async change(server: ServerView, edit: (held: Libraries) => Libraries): Promise<Reply> {
     for (;;) {
       const { stamp, libraries } = await this.#lookAgain(server);
@@ -115,7 +121,7 @@ export class StoredLibraries {
     return this.#known;
   }
 
-  /** A library that this node can't load has no functions here; the other libraries still work. */
+  /** Loads a stored library. If this node can't load it, it is treated as having no functions, so that the other libraries still work. */
   #readStored(name: string, code: Buffer): Library {
     try {
       return this.#read(code);
@@ -126,7 +132,7 @@ export class StoredLibraries {
   }
 }
 
-/** The source code of each library in the hash, or in a part of the hash. */
+/** Extracts the source code of each library from the libraries hash, or from a subset of its fields. */
 export function codesOfLibraries(held: Collection | undefined): readonly Buffer[] {
   if (held?.kind !== 'hash') return [];
   return Array.from(held, ([name, code]) => (name === stampName ? [] : [Buffer.from(code, 'latin1')])).flat();
@@ -148,7 +154,7 @@ function checkSize(libraries: Libraries): void {
   const bytes = [...libraries.values()].reduce((sum, { code }) => sum + code.length, 0);
   if (libraries.size > librariesMax || bytes > codeBytesMax) {
     throw new CommandError(
-      `ERR function libraries are limited to ${librariesMax} libraries and ${codeBytesMax} bytes in total; delete some`,
+      `ERR function libraries are limited to ${librariesMax} libraries and ${codeBytesMax} bytes in total; remove unused libraries with FUNCTION DELETE`,
     );
   }
 }

@@ -30,10 +30,10 @@ const units: ReadonlyMap<string, number> = new Map([
 ]);
 const searchOptions = '[ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]';
 const radiusOptions = `${searchOptions} [STORE key | STOREDIST key]`;
-/** The first position at which `GEORADIUS` and its variants may have `STORE`. */
+/** The lowest argument index at which `STORE` can appear in `GEORADIUS` and its variants. */
 const optionsBegin = 5;
 const none = Buffer.alloc(0);
-/** The searched key, and the key after `STORE`. */
+/** The keys of a radius command with `STORE`: the source key and the destination key. */
 const storedKeys: CommandKeys = {
   first: 1,
   last: 1,
@@ -45,11 +45,11 @@ const storedKeys: CommandKeys = {
 interface Search {
   readonly from: (cell: KeyCell) => Place;
   readonly area: { readonly radius: number } | { readonly width: number; readonly height: number };
-  /** The unit of distances in the reply, in metres. */
+  /** The length of the reply's distance unit, in metres. */
   readonly unit: number;
   readonly order: 'asc' | 'desc' | undefined;
   readonly count: number;
-  /** `ANY`: the search stops at the first matches, which need not be the nearest. */
+  /** Whether `ANY` was given. The search then stops at the first `count` matches, which need not be the nearest. */
   readonly isAny: boolean;
   /** The options that add data to each member, such as `withdist` or `storedist`. */
   readonly shows: ReadonlySet<string>;
@@ -72,7 +72,7 @@ export const geoCommands: readonly Command[] = [
   defineCommand(
     'geoadd key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]',
     'sorted-set write 3.2.0 denyoom @geo',
-    'Adds members with their coordinates, or moves them. Returns the number of new members; with CH, of new and moved members.',
+    'Adds members with their coordinates, or moves them. Returns the number of new members. With CH, also counts moved members.',
     add,
   ),
   defineCommand(
@@ -226,13 +226,13 @@ function withinRadius(
   ];
 }
 
-/** The last position of a `STORE` or `STOREDIST` that is followed by a key. */
+/** The index of the last `STORE` or `STOREDIST` option that is followed by a key. */
 function storeAt(words: Words): number | undefined {
   const at = words.findLastIndex((_, index) => index >= optionsBegin && isStore(words, index));
   return at < 0 ? undefined : at;
 }
 
-/** Whether a word is `STORE`, `STOREDIST` or the key that follows it. */
+/** Whether the argument at `index` is `STORE`, `STOREDIST`, or the destination key of either option. */
 function isAboutStore(words: Words, index: number): boolean {
   return isStore(words, index) || isStore(words, index - 1);
 }
@@ -244,7 +244,7 @@ function isStore(words: Words, index: number): boolean {
 interface Storing {
   readonly source: KeyCell;
   readonly target: KeyCell;
-  /** Whether the scores are distances. */
+  /** Whether to store distances as the scores (`STOREDIST`), instead of geohashes. */
   readonly isDistance: boolean;
   readonly event: string;
 }
@@ -289,7 +289,7 @@ function isWithin(
   return northwards <= area.height / 2 && eastwards <= area.width / 2;
 }
 
-/** Parses the options from position `known.at` on. `known` also has the parameters from the positional arguments. */
+/** Parses the options, starting at index `known.at`. `known` also holds the search parameters that were given as positional arguments. */
 function optionsFrom(words: Words, known: Start & { readonly extras?: RegExp }): Search {
   let { at, from, area, unit, order } = known;
   const { extras = /^with(?:coord|dist|hash)$/ } = known;

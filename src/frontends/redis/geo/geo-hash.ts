@@ -8,7 +8,7 @@ export interface Place {
   readonly latitude: number;
 }
 
-/** The limit of the Web Mercator projection. */
+/** The maximum latitude of the Web Mercator projection, in degrees. */
 export const latitudeMax = 85.05112878;
 export const longitudeMax = 180;
 const earthRadiusMetres = 6_372_797.560856;
@@ -39,7 +39,7 @@ export function placeOf(score: number): Place {
   return { longitude: middle(x, longitudeMax), latitude: middle(y, latitudeMax) };
 }
 
-/** The geohash of https://geohash.org, in which latitudes go up to the poles. */
+/** Converts a score to a standard geohash (https://geohash.org). Unlike scores, standard geohashes cover latitudes up to ±90 degrees. */
 export function geohashOf(score: number): string {
   let rest = Math.floor(scoreOf(placeOf(score), 90) / 4);
   let text = '0';

@@ -1,9 +1,8 @@
 /**
- * The wire format of one client's calls that are forwarded to the home region of their keys, and of the response. A message has a head and
- * a list of binary parts. A request's parts are the watched keys and the words of each call. A response's parts are the replies, already
- * encoded for the client.
+ * The wire format for forwarding a client's calls to the home region of their keys, which is the region that executes writes to those keys.
  *
- * A key's home region is the region that executes its writes.
+ * Each request and response has a header and a list of binary parts. A request's parts are the watched keys and the arguments of each call.
+ * A response's parts are the replies, already encoded for the client.
  */
 
 import type { User } from '../../access/users.ts';
@@ -16,20 +15,22 @@ export interface CallsHead {
   readonly client: number;
   readonly database: number;
   readonly protocol: ProtocolVersion;
-  /** The client's permissions, if its region has users: a script may access keys that its call does not declare. */
+  /**
+   * The client's permissions; undefined if its region has no users. The home region needs them because a script may access undeclared keys.
+   */
   readonly rights: User['rights'] | undefined;
   readonly steps: readonly OperationHead[];
 }
 
 /** One call, or one transaction. Either gets exactly one reply. */
 interface OperationHead {
-  /** How many words each call has. */
+  /** The number of arguments of each call, including the command name. */
   readonly words: readonly number[];
-  /** Set for a transaction: the version of each watched key, or null for a key that was missing. */
+  /** The version id of each watched key, or null if the key did not exist. Present only for a transaction. */
   readonly watched?: readonly (string | null)[];
 }
 
-/** The head of a response. There may be fewer replies than `steps`: the remaining calls have not started. */
+/** The header of a response. If there are fewer replies than the request has `steps`, the remaining calls were not started. */
 export interface AnswersHead {
   /** The smallest number of replicas that acknowledged any of the writes; undefined if nothing was written. */
   readonly holders: number | undefined;

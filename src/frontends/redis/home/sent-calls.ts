@@ -23,15 +23,15 @@ import { callsService, type AnswersHead, type CallsHead } from './calls-content.
 interface SentOperation {
   readonly region: string;
   readonly calls: readonly Call[];
-  /** Set for a transaction. */
+  /** The watched keys; present only for a transaction. */
   readonly watched?: readonly WatchedKey[];
   readonly settle: (reply: Reply) => void;
 }
 
 const error = 0x2d;
-/** The bytes that precede the reply of a one-call transaction, in RESP2 and RESP3. */
+/** The array header that precedes the reply of a one-call transaction. It is the same in RESP2 and RESP3. */
 const arrayOfOne = '*1\r\n';
-/** A blocking command may wait forever; this is the maximum delay of a timer. */
+/** The timeout for a blocking command, which may wait forever. It is the longest delay that a timer supports. */
 const waitMsMax = 2 ** 31 - 1;
 
 /** Runs a call in another region. */
@@ -40,8 +40,8 @@ export function sendCall(session: Session, region: string, call: Call): Promise<
 }
 
 /**
- * Runs a call in another region without blocking. A blocking command is sent as a one-call transaction, because a transaction never blocks,
- * whichever release the home region runs.
+ * Runs a call in another region without blocking. A blocking command is wrapped in a one-call transaction, because commands in a
+ * transaction never block. This works with every release that the home region may run.
  */
 export async function sendCallAtOnce(session: Session, region: string, call: Call): Promise<Reply> {
   if (!call.command.isBlocking) return await sendCall(session, region, call);
@@ -84,7 +84,7 @@ class SentOperations {
 
   async #sendAll(): Promise<void> {
     this.#isSending = true;
-    // Let the rest of a pipeline arrive, which happens within this tick.
+    // Yield once, so that the remaining calls of a pipeline are queued in this tick and join the batch.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const operations = this.#takeNext();
@@ -97,7 +97,7 @@ class SentOperations {
     this.#isSending = false;
   }
 
-  /** Takes the longest prefix of the queue that can be sent as one batch. */
+  /** Dequeues the longest prefix of the queue that can be sent as one batch. */
   #takeNext(): readonly SentOperation[] {
     const [first] = this.#waiting;
     const end = this.#waiting.findIndex(
@@ -118,7 +118,10 @@ function sendOperations(session: Session, operations: readonly SentOperation[]):
   return first !== undefined && mayWait(first) ? sendWaiting(session, operations) : send(session, operations);
 }
 
-/** Resolves to the replies to a non-empty prefix of `operations`. `signal` aborts once the client has disconnected. */
+/**
+ * Sends a batch and resolves to the replies. They may cover only a prefix of `operations`, but there is at least one. `signal` cancels a
+ * blocking call.
+ */
 async function send(
   session: Session,
   operations: readonly SentOperation[],
@@ -185,7 +188,7 @@ async function sendWaiting(
   operations: readonly SentOperation[],
 ): Promise<readonly Reply[]> {
   const leaving = new AbortController();
-  /** Each cancellation adds a function that makes the reply, in case nothing was popped. Only the first function is used. */
+  /** One entry per cancellation: a function that builds the client's reply if the call popped nothing. Only the first entry is used. */
   const endings: (() => Reply)[] = [];
   const leave = (end: () => Reply): void => {
     endings.push(end);
@@ -203,7 +206,8 @@ async function sendWaiting(
   // The client may have disconnected while an earlier command was in flight.
   if (session.isGone) return [leftWaiting];
   const { access } = session.server;
-  // The home region uses the permissions that were sent with the call, so later changes must be checked here.
+  // The home region uses the permissions that were sent with the call. If they change while the call is blocked, this node must recheck
+  // them.
   const endJudging = access.onChange(() => {
     const [call] = operations.flatMap(({ calls }) => calls);
     const refusal = call && refusalOfCall(session, call);
@@ -212,6 +216,6 @@ async function sendWaiting(
   const replies = await send(session, operations, leaving.signal).finally(endJudging);
   session.waiter = undefined;
   const [end] = endings;
-  // The home region may have popped an element for the client just before the cancellation.
+  // Prefer a real reply over the cancellation, since the home region may have popped an element just before it was cancelled.
   return replies[0] === leftWaiting && end !== undefined ? [end()] : replies;
 }
