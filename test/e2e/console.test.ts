@@ -439,7 +439,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.deepEqual(await accessibilityFaults(phone), []);
     await phone.getByRole('button', { name: 'PUT cart/1' }).first().click();
     await phone.getByRole('button', { name: 'Details', exact: true }).click();
-    await phone.locator('.about', { hasText: 'Stored, on 2 nodes instead of 3.' }).waitFor();
+    await phone.locator('.about', { hasText: 'stored on 2 nodes instead of 3.' }).waitFor();
     await phone.locator('#copies', { hasText: 'hint for n3' }).waitFor();
     await phone.close();
     await page.locator('.alarm', { hasText: 'n3 is down' }).waitFor();

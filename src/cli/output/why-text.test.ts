@@ -61,7 +61,7 @@ test('every origin of a copy has its own description', () => {
       /fetched from n3 by anti-entropy, /,
     ],
     [{ ...copy, arrived: { ...arrived, path: 'inspection' } }, /inspection at n1, /],
-    [{ ...copy, arrived: null }, /from its disk, or too long ago to be remembered/],
+    [{ ...copy, arrived: null }, /unknown: it arrived before the last restart, or too long ago/],
     [{ ...copy, deleted: true, newest: false }, /tombstone, older/],
     [{ ...copy, expires_at_ms: 1_700_000_001_000 }, /value until 2023-11-14T22:13:21.000Z, newest/],
     [
@@ -88,13 +88,13 @@ test('an owner without the newest version shows how it will get it', () => {
   const hinted = why({ level: false, nodes: [holder, down], hints: [hint] });
   assert.match(whyText(hinted), /^hint: n1 keeps value for n2 \(1700000000000-0-n1\.abc\)$/m);
   assert.equal(verdictOf(hinted), 'n2 is down (it cannot be reached); a hint is pending.');
-  assert.match(verdictOf({ ...hinted, hints: [] }), /no hint is kept for it\.$/);
+  assert.match(verdictOf({ ...hinted, hints: [] }), /no hint is stored for it\.$/);
   const behind = { id: 'n2', ...answered, copy: { ...copy, newest: false } };
   const older = why({ level: false, nodes: [holder, behind] });
-  assert.equal(verdictOf(older), 'n2 holds an older version; read repair or anti-entropy will update it.');
+  assert.equal(verdictOf(older), 'n2 has an older version; read repair or anti-entropy will update it.');
   const lacks = why({ level: false, nodes: [holder, { ...behind, copy: null, witness: false }] });
   assert.match(whyText(lacks), /n2 +owner +nothing \(does not vouch\)/);
-  assert.match(verdictOf(lacks), /^n2 holds nothing; /);
+  assert.match(verdictOf(lacks), /^n2 has no copy; /);
   const corrupt = why({
     level: false,
     nodes: [holder, { ...behind, copy: null, failure: 'RECORD_CORRUPT' }],
@@ -117,7 +117,7 @@ test('no repair is announced for a key that is corrupt on every replica', () => 
   assert.deepEqual(sentences({}), [
     "n1 can't read its copy (RECORD_CORRUPT).",
     "n2 can't read its copy (RECORD_CORRUPT).",
-    'n3 holds nothing.',
+    'n3 has no copy.',
     'No node has an intact copy: write the key again, or delete it.',
   ]);
   const down = { ...damaged, id: 'n2', failure: null, state: 'down', message: 'it cannot be reached' };

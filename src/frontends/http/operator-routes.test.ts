@@ -497,8 +497,8 @@ test("/debug/why reports each node's copy of a key, the pending hints, and how e
     newest: null,
     hints: [],
     verdict:
-      'n1 holds nothing.\n' +
-      'n2 is down (it cannot be reached); no hint is kept for it.\n' +
+      'n1 has no copy.\n' +
+      'n2 is down (it cannot be reached); no hint is stored for it.\n' +
       'Any intact copy is on a node that did not answer. Start n2.',
     nodes: [
       { id: 'n1', role: 'owner', ...nothing },

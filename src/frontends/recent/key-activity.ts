@@ -1,8 +1,8 @@
 /**
- * Remembers the last writer of each key. For a key that is open in the console, it also keeps the changes and the viewers.
+ * Tracks the last writer of each key. For keys that are open in the web console, also tracks recent changes and who is viewing them.
  *
- * Every write stores its client's name in a fixed-size table, indexed by the key's token. The cost is too small to measure. A write
- * may overwrite another key's slot, and that key's writer is then unknown. Whole commands are kept only for open keys.
+ * Every write stores its client's name in a fixed-size table indexed by the key's token (its hash), at negligible cost. If two keys share a
+ * slot, only the later write is remembered. Full commands are stored only for keys that are open in the console.
  */
 
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
@@ -10,7 +10,7 @@ import type { Token } from '../../core/ring/token.ts';
 
 export interface Writer {
   readonly client: string;
-  /** Wall milliseconds. */
+  /** When the write happened, in wall-clock milliseconds. */
   readonly atMs: number;
 }
 
@@ -28,13 +28,13 @@ export interface Viewer {
 
 interface WatchedKey {
   untilMs: number;
-  /** The latest first. */
+  /** Recent changes, newest first. */
   changes: readonly Change[];
   readonly viewers: Map<string, Viewer & { readonly untilMs: number }>;
 }
 
 const slots = 2 ** 14;
-/** The console polls every two seconds. */
+/** How long a key or viewer stays tracked after its last poll. The console polls every two seconds. */
 const watchedForMs = 10_000;
 const watchedKeysMax = 1_000;
 const changesMax = 20;
@@ -56,7 +56,7 @@ export class KeyActivity {
     this.#wallNow = wallNow;
   }
 
-  /** Whether any key is open, in which case callers should call `noteChange`. */
+  /** Whether any key is open in the console. If so, callers should call `noteChange` for each write. */
   get isWatching(): boolean {
     return this.#watched.size > 0;
   }
@@ -70,7 +70,7 @@ export class KeyActivity {
     this.#clients[slot] = client;
   }
 
-  /** The client that wrote a key last through this node; undefined if that is not known any more. */
+  /** The last client that wrote the key through this node; undefined if unknown. */
   writerOf({ high, low }: Token): Writer | undefined {
     const slot = low & (slots - 1);
     const atMs = this.#atMs[slot] ?? 0;
@@ -86,7 +86,7 @@ export class KeyActivity {
     watched.changes = [change, ...watched.changes].slice(0, changesMax);
   }
 
-  /** Returns the changes and viewers of a key, and keeps watching it for `watchedForMs`. */
+  /** Registers `viewer`, and returns the key's changes and viewers. The key then stays tracked for `watchedForMs`. */
   look(
     key: Uint8Array,
     viewer: Viewer,

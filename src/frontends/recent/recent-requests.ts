@@ -1,8 +1,8 @@
 /**
  * Recent failed and slow requests, for the console, `SLOWLOG` and `mini-dynamo status`.
  *
- * A fast, successful request costs one comparison. Client errors, such as a wrong type, are not recorded. When thousands of
- * requests fail in a second, the first are kept and all are counted.
+ * For a fast, successful request, the only overhead is one comparison. Client errors, such as `WRONGTYPE`, are not recorded. All other
+ * failures are counted, but only the first `failuresPerSecondMax` in each second are stored.
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -11,40 +11,40 @@ import type { User } from '../access/users.ts';
 /** A request that has finished, as a frontend describes it. */
 export interface FinishedRequest {
   readonly tookMs: number;
-  /** `host:port`, as far as it is known. */
+  /** The client's address, as `host:port` if the port is known. */
   readonly address: string;
-  /** The client's display name: its own name, its user or its library. */
+  /** The client's display name: the name that it set, its user name, or the name of its client library. */
   readonly client: string;
-  /** The name that the client gave itself; empty for none. */
+  /** The name that the client set for itself; empty if it set none. */
   readonly name: string;
   /** The request's arguments, for operators: passwords are omitted, and long arguments are truncated. */
   readonly words: readonly Buffer[];
-  /** Set if the cluster has users. Only `sender` may see the full arguments; other users see the redacted `words` given here. */
+  /** Set if authentication is enabled. Only `sender` may see the full arguments; other users see the redacted `privacy.words`. */
   readonly privacy?: { readonly sender: User | undefined; readonly words: readonly Buffer[] } | undefined;
-  /** Its keys, as they are named in the store. */
+  /** The request's keys, in their stored form. */
   readonly keys: readonly Uint8Array[];
-  /** The work that makes this request slow even on a healthy cluster; undefined for an ordinary one. */
+  /** A note that explains why this command can be slow even on a healthy cluster; undefined for cheap commands. */
   readonly effort?: string | undefined;
 }
 
 export interface NotedRequest extends FinishedRequest {
-  /** When the request began, in wall milliseconds. */
+  /** When the request began, in wall-clock milliseconds. */
   readonly beganAtMs: number;
-  /** The error that the client got; undefined for a request that succeeded. */
+  /** The error sent to the client; undefined if the request succeeded. */
   readonly failure: Failure | undefined;
-  /** The request had further keys, which are not kept. */
+  /** Whether `keys` was truncated. */
   readonly hasMoreKeys: boolean;
-  /** Why it failed or took long; empty if nothing is known. */
+  /** The likely reason why the request failed or was slow; empty if unknown. */
   readonly cause: string;
 }
 
-/** An error as the client got it. */
+/** An error that was sent to a client. */
 export interface Failure {
   readonly code: string;
   readonly message: string;
-  /** `failed` is for a script or a batch, whose other commands may have taken effect. */
+  /** What happened to the request. `failed` means that a script or batch failed, and its other commands may have taken effect. */
   readonly outcome: 'not-read' | 'not-applied' | 'unknown' | 'failed';
-  /** The replicas that stored a plain write, and how many had to. */
+  /** How many replicas acknowledged a quorum write, and how many were required. */
   readonly acknowledged?: number | undefined;
   readonly required?: number | undefined;
 }
@@ -53,12 +53,12 @@ export interface Failure {
 type AskedNode = Pick<NodeApi, 'id' | 'peers' | 'placementOf' | 'admission' | 'wallNow'>;
 
 const failuresMax = 500;
-/** One request can name hundreds of thousands of keys. */
+/** Maximum keys stored per request. A single request can have hundreds of thousands. */
 const keysKeptMax = 32;
 const failuresPerSecondMax = 50;
 export const recentMs = 10 * 60_000;
 
-/** Codes and first words of errors that the cluster has caused, rather than the client. */
+/** HTTP error codes and Redis error prefixes that indicate a fault of the cluster rather than of the client. */
 const faults: ReadonlySet<string> = new Set(
   (
     'UNKNOWN NOQUORUM TRYAGAIN BUSY CLUSTERDOWN QUORUM_NOT_MET NO_MAJORITY HOME_AWAY CLOCK_AHEAD CLOCK_BEHIND STALE_VERSION ' +
@@ -72,34 +72,34 @@ export function isFaultOfStore(code: string): boolean {
   return faults.has(code);
 }
 
-/** The arguments of a request that this viewer may see. `viewer` is undefined if the cluster has no users. */
+/** The arguments of a request that `viewer` may see. `viewer` is undefined if authentication is disabled. */
 export function wordsFor({ words, privacy }: FinishedRequest, viewer: User | undefined): readonly Buffer[] {
-  // Unauthenticated clients share one user.
+  // All unauthenticated clients share one user, so a matching user name does not prove that the viewer sent the request.
   const isOwn = viewer?.isForStrangers === false && privacy?.sender?.name === viewer.name;
   return (privacy === undefined || isOwn ? words : privacy.words).map(withoutTokens);
 }
 
-/** Matches tokens generated by `mini-dynamo user`, and any value of a `_token` parameter. */
+/** Matches access tokens generated by `mini-dynamo user`, and any value of a `_token` parameter. */
 const tokens = /mdt_[\w-]{16,}|(?<=(?:^|[?&;])_token=)[^&\s]+/g;
 
-/** Redacts tokens that a client has put in the wrong place. */
+/** Redacts access tokens that a client has put in a key, an argument or a URL. */
 export function withoutTokens(word: Uint8Array): Buffer {
   return Buffer.from(Buffer.from(word).toString('latin1').replaceAll(tokens, '(redacted)'), 'latin1');
 }
 
 export class RecentRequests {
-  /** Requests that take longer are recorded as slow. */
+  /** Requests that take longer than this are recorded as slow. */
   slowerThanMs = 100;
-  /** How many slow requests are kept. */
+  /** Maximum number of slow requests to store. */
   lengthMax = 128;
   readonly #node: AskedNode;
   readonly #wallNow: () => number;
-  /** The latest first. */
+  /** Slow requests, newest first. */
   #slow: readonly NotedRequest[] = [];
   #failed: readonly NotedRequest[] = [];
-  /** The number of slow requests since the start. */
+  /** The number of slow requests since startup. */
   #slowSoFar = 0;
-  /** The number of failures in each second, kept or not. */
+  /** The number of failures in each second, including failures that were not stored. */
   readonly #failures = new Map<number, number>();
 
   constructor(node: AskedNode, wallNow: () => number = () => node.wallNow()) {
@@ -107,7 +107,7 @@ export class RecentRequests {
     this.#wallNow = wallNow;
   }
 
-  /** `slowerThanMs` in the unit of `SLOWLOG`; negative if no request counts as slow. */
+  /** `slowerThanMs` in microseconds, as `SLOWLOG` uses; negative if the slow log is disabled. */
   get slowerThanMicros(): number {
     return this.slowerThanMs === Infinity ? -1 : Math.round(this.slowerThanMs * 1_000);
   }
@@ -116,17 +116,17 @@ export class RecentRequests {
     this.slowerThanMs = micros < 0 ? Infinity : micros / 1_000;
   }
 
-  /** Slow requests, the latest first. */
+  /** Slow requests, newest first. */
   get slow(): readonly NotedRequest[] {
     return this.#slow;
   }
 
-  /** The serial number of the latest slow request; the first has 0. */
+  /** The sequence number of the latest slow request, counting from 0. */
   get slowNumber(): number {
     return this.#slowSoFar - 1;
   }
 
-  /** Requests that failed within the last minutes, the latest first. */
+  /** Requests that failed within the last `recentMs`, newest first. */
   get failed(): readonly NotedRequest[] {
     const sinceMs = this.#wallNow() - recentMs;
     return this.#failed.filter(({ beganAtMs }) => beganAtMs > sinceMs);
@@ -144,7 +144,7 @@ export class RecentRequests {
     this.#slow = [noted, ...this.#slow].slice(0, this.lengthMax);
   }
 
-  /** `describe` is called only if the request is kept. */
+  /** Counts a failure and, unless this second's limit has been reached, stores the request. `describe` is called only if it is stored. */
   noteFailed(failure: Failure, describe: () => FinishedRequest): void {
     const second = Math.floor(this.#wallNow() / 1_000);
     const count = (this.#failures.get(second) ?? 0) + 1;
@@ -171,7 +171,9 @@ export class RecentRequests {
     return { ...request, keys, hasMoreKeys: keys.length < request.keys.length, ...told, beganAtMs };
   }
 
-  /** The likely cause: a current problem with the request's replicas or this node, or else the request's own cost. */
+  /**
+   * The likely cause of a failure or delay: a replica that is down or slow, overload on this node, or else the cost of the command itself.
+   */
   #causeOf({ keys: [key], effort = '' }: FinishedRequest): string {
     const { id } = this.#node;
     const needed = key === undefined ? undefined : new Set(this.#node.placementOf(key).owners);
@@ -179,7 +181,7 @@ export class RecentRequests {
     const down = peers.filter(({ up }) => !up).map((peer) => peer.id);
     if (down.length > 0) return `${down.join(' and ')} ${down.length === 1 ? 'is' : 'are'} down`;
     const slow = peers.filter(({ suspect }) => suspect).map((peer) => peer.id);
-    if (slow.length > 0) return `${slow.join(' and ')} answer${slow.length === 1 ? 's' : ''} slowly`;
+    if (slow.length > 0) return `${slow.join(' and ')} ${slow.length === 1 ? 'is' : 'are'} responding slowly`;
     return this.#node.admission().queued > 0 ? `${id} is overloaded` : effort;
   }
 }

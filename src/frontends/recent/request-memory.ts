@@ -1,4 +1,4 @@
-/** A node's record of recent requests and key activity, shared by both frontends. */
+/** A node's history of recent requests and key activity, shared by the HTTP and Redis frontends. */
 
 import type { NodeApi } from '../../replica/node-api.ts';
 import { KeyActivity } from './key-activity.ts';

@@ -1,6 +1,7 @@
 /**
- * Runs a multi-key command in parts and merges their replies (`Command.byKey`), stopping at the first failure. Used if the keys are not all
- * in one key group. A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit.
+ * Splits a multi-key command into smaller commands and merges their replies (`Command.byKey`), stopping at the first failure. This is used
+ * when the keys are not all in one key group. A key group is a set of keys that are replicated and updated as one unit, such as keys with
+ * the same {hash tag}.
  */
 
 import { sizeText } from '../../core/size-text.ts';
@@ -46,7 +47,8 @@ export async function runPlainly(session: Session, { command, words }: Call, way
   if (!Number.isInteger(count)) throw wrongArguments(command.name);
   let [bytes, stored] = [0, 0];
   const counting: Pick<WantedOperation, 'onRead' | 'onWritten'> = {
-    // Replace values by an error as soon as their total size exceeds the limit, so that the reads still in flight cannot fill the memory.
+    // Once the values' total size exceeds the limit, replace each further value with an error, so that reads still in flight cannot exhaust
+    // memory.
     onRead: (read): ReadOutcome => {
       if (byKey === 'list' && read.kind === 'found') bytes += replyBytesOf(read);
       return bytes > clientOutputBytesMax ? tooLong : read;

@@ -19,7 +19,7 @@ interface Argument {
 /** Argument names that denote a key in a syntax string. */
 export const keyName = /^(?:\w*key\d?|source|destination|src|dst)$/;
 
-/** An array of maps, one for each argument. */
+/** Converts a syntax string to the `arguments` reply: an array with one map per argument. */
 export function argumentsOf(syntax: string): Reply {
   const words = syntax.match(/[[\]<>|]|[^\s[\]<>|]+/g) ?? [];
   const whole = choiceIn(words.values());
@@ -55,7 +55,7 @@ function together(sequence: readonly Argument[]): Argument {
     : { name: 'words', type: 'block', parts: sequence };
 }
 
-/** Adds an optional argument; `x [x ...]` becomes one argument that may repeat. */
+/** Appends an optional argument to `sequence`. The pattern `x [x ...]` is merged into one repeatable argument. */
 function addOptional(sequence: Argument[], argument: Argument): void {
   const { isMultiple: _, ...once } = argument;
   const length = once.type === 'block' ? (once.parts?.length ?? 1) : 1;

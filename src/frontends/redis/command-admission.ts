@@ -1,4 +1,4 @@
-/** Checks authentication and permissions for a command, if users are configured. The error replies are those of Redis. */
+/** Checks authentication and permissions for a command, if users are configured. The error replies match Redis. */
 
 import { isAllowed } from '../access/access.ts';
 import { keysOf, permissionOf, type Call } from './command.ts';
@@ -8,7 +8,7 @@ import type { Session } from './session.ts';
 
 const loginWanted = errorReply('NOAUTH Authentication required.');
 
-/** The error that refuses a call; undefined if the connection's user may make the call. */
+/** Returns the error reply if the connection's user may not run this command; otherwise undefined. */
 export function refusalOfCall(session: Session, { command, words }: Call): ErrorReply | undefined {
   const { access } = session.server;
   const { users } = access;

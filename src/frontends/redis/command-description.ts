@@ -1,16 +1,17 @@
 /**
- * Describes commands as Redis 7.0 does, in `COMMAND` and `ACL CAT`. Cluster-mode clients learn from the description to which nodes to send
- * a command, and how to merge the replies.
+ * Describes commands for `COMMAND` and `ACL CAT`, as Redis 7.0 does. Cluster-mode clients use the description to route a command and to
+ * merge the replies of several nodes.
  *
- * Everything is derived from the command's definition (`define-command.ts`). A definition may end with remarks: extra flags, command tips
- * and ACL `@category` names. A category other than `@dangerous` and `@admin` replaces the default category of the command's group.
+ * Everything is derived from the command's definition (`define-command.ts`). A definition may end with annotations (`remarks`): extra
+ * flags, command tips and ACL `@category` names. Any category except `@dangerous` and `@admin` replaces the default category of the
+ * command's group.
  */
 
 import { argumentsOf } from './call-arguments.ts';
 import type { Command, CommandGroup, CommandKeys } from './command.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from './reply.ts';
 
-/** The flags that only appear in the output of `COMMAND`, in output order. */
+/** Flags that `COMMAND` reports in addition to `command.flags`, in output order. */
 const reportedFlags =
   'denyoom blocking pubsub noscript no_auth allow_busy skip_slowlog skip_monitor no_mandatory_keys stale'.split(
     ' ',
@@ -32,7 +33,7 @@ export const categories = (
   'dangerous connection transaction scripting'
 ).split(' ');
 
-/** Whether a word is a valid remark in a command definition. */
+/** Whether `word` is a valid annotation (flag, tip or ACL category) in a command definition. */
 export function isRemark(word: string): boolean {
   return (
     [...reportedFlags, 'secret', 'while_listening'].includes(word) ||
@@ -80,9 +81,9 @@ export function infoOf(command: Command): Reply {
   return arrayReply([
     textReply(command.name),
     integerReply(command.arity),
-    // For movable keys, clients ask `COMMAND GETKEYS`.
+    // `movablekeys` tells clients to find the keys with `COMMAND GETKEYS`.
     setOf([...flagsOf(command), ...(isMovable ? ['movablekeys'] : [])]),
-    // A sharded channel belongs to a slot like a key.
+    // Shard channels hash to slots like keys do, so their positions are reported as key positions.
     ...(isSharded ? [1, command.isSubscribing === true ? -1 : 1, 1] : [first, last, step]).map(integerReply),
     setOf(categoriesOf(command).map((category) => `@${category}`)),
     arrayReply(command.remarks.filter((word) => tip.test(word)).map(textReply)),
@@ -105,7 +106,7 @@ function keySpecification({ flags }: Command, { first, last, step, countedAt }: 
     begin_search: searched('index', { index: countedAt ?? first }),
     find_keys:
       countedAt === undefined
-        ? // The last key is counted from the first.
+        ? // A non-negative `lastkey` is relative to the first key.
           searched('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })
         : searched('keynum', { keynumidx: 0, firstkey: first - countedAt, keystep: step }),
   });

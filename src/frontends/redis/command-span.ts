@@ -2,7 +2,7 @@
  * Tracing spans for Redis commands, following OpenTelemetry's conventions for databases. Keys, values and error messages may be secret, so
  * spans omit them.
  *
- * A command accesses the store in many places, often after an `await`. So its span is not passed as an argument: it is the async context of
+ * A command accesses the store in many places, often after an `await`. So its span is stored in `AsyncLocalStorage`, where it is visible to
  * all work that the command starts.
  */
 

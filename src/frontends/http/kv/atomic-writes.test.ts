@@ -94,23 +94,28 @@ test('incompatible options are refused before any replica is contacted', async (
   const { request, node, held } = await startWithValue(t);
   const match = { 'If-Match': held };
   const refusals: [method: string, target: string, Headers, message: RegExp][] = [
-    ['PUT', '/kv/a?w=1', match, /\?w= .* plain writes/],
-    ['PUT', '/kv/a?r=1', match, /plain writes/],
-    ['DELETE', '/kv/a?mode=sloppy', match, /mode=sloppy .* plain writes/],
-    ['PUT', '/kv/a', { ...match, 'X-Causal-Context': held }, /X-Causal-Context is for plain writes/],
+    ['PUT', '/kv/a?w=1', match, /\?w= .* not allowed in an atomic update/],
+    ['PUT', '/kv/a?r=1', match, /not allowed in an atomic update/],
+    ['DELETE', '/kv/a?mode=sloppy', match, /mode=sloppy .* not allowed in an atomic update/],
+    [
+      'PUT',
+      '/kv/a',
+      { ...match, 'X-Causal-Context': held },
+      /X-Causal-Context is not allowed in an atomic update/,
+    ],
     ['PUT', '/kv/a', { 'If-Match': '' }, /If-Match must be \* or a list of ETags/],
     ['PUT', '/kv/a', { 'If-Match': 'undefined' }, /If-Match must/],
     ['PUT', '/kv/a', { 'If-Match': '"1-2-n1' }, /If-Match must/],
     ['DELETE', '/kv/a', { 'If-None-Match': `*, ${held}` }, /If-None-Match must/],
-    ['PUT', '/kv/a', { 'X-Retry-Of': '*' }, /X-Retry-Of must repeat/],
+    ['PUT', '/kv/a', { 'X-Retry-Of': '*' }, /X-Retry-Of must be copied/],
     ['POST', '/kv/a', {}, /\?add=5/],
     ['POST', '/kv/a?ttl=5', {}, /\?add=5/],
     ['POST', '/kv/a?least=0', {}, /\?add=5/],
     ['POST', '/kv/a?add=', {}, /"add" is ""/],
-    ['POST', '/kv/a?add=1.5', {}, /whole numbers of 64 bits/],
-    ['POST', '/kv/a?add=9223372036854775808', {}, /whole numbers of 64 bits/],
-    ['POST', '/kv/a?add=1&w=2', {}, /"w" is not for POST/],
-    ['POST', '/kv/a?add=1', { 'X-Causal-Context': held }, /plain writes/],
+    ['POST', '/kv/a?add=1.5', {}, /expected a 64-bit integer/],
+    ['POST', '/kv/a?add=9223372036854775808', {}, /expected a 64-bit integer/],
+    ['POST', '/kv/a?add=1&w=2', {}, /"w" is not valid for POST/],
+    ['POST', '/kv/a?add=1', { 'X-Causal-Context': held }, /not allowed in an atomic update/],
     ['POST', '/kv/a?add=1', { 'Content-Length': '1' }, /without a body/],
   ];
   for (const [method, target, headers, message] of refusals) {

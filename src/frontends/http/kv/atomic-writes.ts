@@ -2,7 +2,7 @@
  * Atomic updates over HTTP: writes with `If-Match` or `If-None-Match` (compare-and-set), and `?add=`. Each runs under consensus, so
  * no other write comes between reading the value and writing it.
  *
- * A reply with an unknown outcome lists its attempts in `X-Retry-Of`. A retry with that header checks whether one of the attempts
+ * If the outcome is unknown, the reply lists the ids of the attempts in `X-Retry-Of`. A retry with that header checks whether one of them
  * took effect, and is applied only if none did.
  */
 
@@ -23,7 +23,7 @@ import { fits64Bits, integerIn, type WholeNumber } from '../../values/whole-numb
 /** A request's condition on the current value. */
 interface Agreement {
   readonly isMet: (held: HeldValue | undefined) => boolean;
-  /** Earlier attempts of the same request whose outcome is unknown. */
+  /** The version ids of earlier attempts at the same request whose outcome is unknown. */
   readonly retryOf: readonly Dot[];
 }
 
@@ -32,7 +32,7 @@ export type AgreedWrite = Partial<Agreement> & {
   readonly request: PutRequest & Pick<KeyRequestOptions, 'ttlMs'>;
 } & (
     | { readonly kind: 'put' | 'delete' }
-    /** The request's expiry applies only if the key is new. A sum below `least` is refused. */
+    /** An increment. It is refused if the result would be below `least`. The request's expiry applies only if the key is new. */
     | { readonly kind: 'add'; readonly by: WholeNumber; readonly least: WholeNumber | undefined }
   );
 
@@ -48,7 +48,7 @@ interface Answer {
 const numberType = 'application/json';
 const encoder = new TextEncoder();
 
-/** The condition in the headers of a write; undefined for a plain write. Throws `BAD_REQUEST`. */
+/** Parses the conditional headers of a write. Returns undefined for an unconditional write. Throws `BAD_REQUEST`. */
 export function agreementOf(headers: IncomingHttpHeaders): Agreement | undefined {
   const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch, 'x-retry-of': retryOf } = headers;
   if (ifMatch === undefined && ifNoneMatch === undefined && retryOf === undefined) return undefined;
@@ -60,22 +60,22 @@ export function agreementOf(headers: IncomingHttpHeaders): Agreement | undefined
   };
 }
 
-/** The earlier attempts that a request names. Throws `BAD_REQUEST`. */
+/** Parses the ids of the earlier attempts from `X-Retry-Of`. Throws `BAD_REQUEST`. */
 export function attemptsIn({ 'x-retry-of': header }: IncomingHttpHeaders): readonly Dot[] {
   const dots = header === undefined ? [] : dotsOfEntityTags(String(header));
   if (dots === undefined)
-    throw badRequest('X-Retry-Of must repeat the X-Retry-Of header of an earlier reply to this request');
+    throw badRequest('X-Retry-Of must be copied from the reply to an earlier attempt at this request');
   return dots;
 }
 
-/** Throws `BAD_REQUEST` for options that apply only to plain writes. */
+/** Throws `BAD_REQUEST` if an atomic update has options that apply only to non-atomic writes. */
 export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: PutRequest): void {
   const isQuorum = r !== undefined || w !== undefined || quorumMode === 'sloppy';
   if (!isQuorum && context === undefined && writtenAs === undefined) return;
   const header = context === undefined ? 'X-Unless-Newer-Than' : 'X-Causal-Context';
   const what = isQuorum ? '?r=, ?w= and ?mode=sloppy are' : `${header} is`;
   throw badRequest(
-    `${what} for plain writes only: this atomic update always uses a majority and the key's latest version`,
+    `${what} not allowed in an atomic update, which always uses a majority quorum and the key's latest version`,
   );
 }
 
@@ -100,7 +100,7 @@ export async function agree<Result>(
   return undefined;
 }
 
-/** Builds the `Work` for a single-key request. */
+/** Builds the `Work` that reads one key and lets `decideOn` choose how to change it. */
 export function workOnKey<Result>(
   { key, timeoutMs }: PutRequest,
   decideOn: (held: HeldValue | undefined, time: TimeBounds) => Decision<Result>,
@@ -153,20 +153,21 @@ function decisionOf(write: AgreedWrite, held: HeldValue | undefined, time: TimeB
   };
 }
 
-/** Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */
+/** Adds `by` to the stored integer; a missing key counts as 0. Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */
 function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
   const number = held === undefined ? 0 : integerIn(held.value);
   if (number === undefined) {
     throw new StoreError('NOT_A_NUMBER', 'cannot add to the value: it is not a 64-bit integer');
   }
   const sum = BigInt(number) + BigInt(by);
-  if (!fits64Bits(sum)) throw new StoreError('LIMIT_EXCEEDED', `${sum} has more than 64 bits`);
+  if (!fits64Bits(sum))
+    throw new StoreError('LIMIT_EXCEEDED', `the result ${sum} would overflow a 64-bit integer`);
   return String(sum);
 }
 
 /**
- * The version id (dot) to report for a write that an earlier attempt already applied. All updates in a batch share the attempt's dot, but
- * only the last update's value is stored under it. Any other update reports a lower dot, which matches no stored value.
+ * The version id to report for a write that an earlier attempt already applied. All updates in a batch share the attempt's version id, but
+ * only the last update's value is stored. The other updates report a lower id, which matches no stored value.
  */
 function versionOf(attempt: Dot, held: HeldValue | undefined, { kind, request }: AgreedWrite): Dot {
   if (held === undefined || !held.isVersion(attempt)) return attempt;
@@ -183,18 +184,18 @@ export function sendConflict(
   reply: KeyExchange,
   dot: Dot | undefined,
   replicas: Replicas,
-  reason = `the key has ${dot === undefined ? 'no value' : `the version ${formatDot(dot)}`}`,
+  reason = `the key has ${dot === undefined ? 'no value' : `version ${formatDot(dot)}`}`,
 ): void {
   const message = `the condition does not hold: ${reason}`;
   const details = { outcome: 'not-applied' } as const;
   reply.sendError({ code: 'CONDITION_FAILED', message, details }, versionHeaders(dot, replicas));
 }
 
-/** Returns a test of whether a value matches the header's tags. Throws `BAD_REQUEST`. */
+/** Returns a predicate that tests whether a value matches one of the header's ETags. Throws `BAD_REQUEST`. */
 function matcherOf(name: string, header: string): (held: HeldValue | undefined) => boolean {
   if (header.trim() === '*') return (held) => held !== undefined;
   const dots = dotsOfEntityTags(header);
-  // A tag that this store never issued is a mistake: a condition with it would always hold, or never.
+  // A malformed ETag can never match, so the condition would be always true or always false. Treat it as a client error.
   if (dots === undefined) throw badRequest(`${name} must be * or a list of ETags returned for this key`);
   return (held) => held !== undefined && dots.some(held.isVersion);
 }

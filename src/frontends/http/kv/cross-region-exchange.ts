@@ -1,4 +1,4 @@
-/** Delays the reply to a write with `?regions=2` until W replicas in another region have the write too. */
+/** Delays the reply to a write with `?regions=2` until W replicas in another region have also stored the write. */
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -18,7 +18,10 @@ export function reachingExchange(
   const key = method !== 'GET' && method !== 'HEAD' && /(?:^|&)regions=2(?:&|$)/.test(query) && keyIn(path);
   if (key === undefined || key === false) return exchange;
   if (node.members.regions.regions === undefined) {
-    refuseUndone(exchange, { code: 'BAD_REQUEST', message: 'there is no other region' });
+    refuseUndone(exchange, {
+      code: 'BAD_REQUEST',
+      message: '?regions=2 requires a second region, but this cluster has only one',
+    });
     return undefined;
   }
   const sendWhenReached = async (
@@ -37,7 +40,7 @@ export function reachingExchange(
   });
 }
 
-/** Keeps the headers about the version and replicas, and drops the headers of a successful reply. */
+/** Keeps only the `ETag` and `X-Replicas-*` headers of a successful reply, for use in an error reply. */
 function aboutVersion(headers: readonly OutgoingHttpHeader[]): readonly OutgoingHttpHeader[] {
   return headers.filter((_, index) => /^(?:etag|x-replicas-)/i.test(String(headers[index - (index % 2)])));
 }

@@ -1,26 +1,25 @@
 /**
  * Converts a version id (a "dot": timestamp, counter and writer) to an HTTP entity tag (RFC 9110, §8.8.3) and back.
  *
- * The tag is strong: one dot names one version, and a version's bytes never change. A client returns a
- * tag as `X-Causal-Context` to make its next write win over the version it saw.
+ * The tag is strong: a version id identifies exactly one version, and a version's bytes never change. A client sends a tag back as
+ * `X-Causal-Context` to make its next write win over the version it saw.
  *
- * Compressing proxies change the tags: nginx makes them weak (`W/"…"`); Apache, Caddy, Jetty
- * and lighttpd append the coding (`"…-gzip"`). A client returns the tag that it received, so
- * both forms still name the version.
+ * Compressing proxies change the tags: nginx makes them weak (`W/"…"`); Apache, Caddy, Jetty and lighttpd append the coding (`"…-gzip"`). A
+ * client sends back the tag that it received, so both altered forms are accepted.
  */
 
 import { compareDots, formatDot, parseDot, type Dot } from '../../../core/record/dot.ts';
 
-/** One member of a list: weak or strong, with quotes, or without them, as people type it. */
+/** Matches one tag in a comma-separated list. The tag may be weak or strong, and the quotes are optional because people omit them. */
 const listMember = /[ \t]*(?:W\/)?(?:"([^"]*)"[ \t]*|([^ \t",][^",]*)?)(?:,|$)/iy;
 const codingSuffix = /--?(?:gzip|x-gzip|br|zstd|deflate|compress|bzip2)$/;
 
-/** The quoted form, e.g. `"1764000000000-0-n1.k3f9xa"`. */
+/** Formats a version id as a quoted entity tag, e.g. `"1764000000000-0-n1.k3f9xa"`. */
 export function entityTagOf(dot: Dot): string {
   return `"${formatDot(dot)}"`;
 }
 
-/** The versions that a list of tags names; undefined if the list is empty or has an invalid tag. */
+/** Parses a list of tags into version ids. Returns undefined if the list is empty or has an invalid tag. */
 export function dotsOfEntityTags(header: string): readonly Dot[] | undefined {
   const dots: Dot[] = [];
   for (const text of opaqueTagsOf(header) ?? []) {
@@ -31,7 +30,7 @@ export function dotsOfEntityTags(header: string): readonly Dot[] | undefined {
   return dots.length === 0 ? undefined : dots;
 }
 
-/** The latest version that a list of tags names. */
+/** The latest version id in a list of tags; undefined if the list is empty or invalid. */
 export function latestOfEntityTags(header: string): Dot | undefined {
   return dotsOfEntityTags(header)?.reduce((latest, dot) => (compareDots(dot, latest) > 0 ? dot : latest));
 }

@@ -20,7 +20,7 @@ import { keyIn, keyOfPath, type RequestTarget } from './key-path.ts';
 const service = 'http';
 const noBody = new Uint8Array(0);
 
-/** Headers that are not forwarded: they describe the client's connection, or its user, whom this region authenticates. */
+/** Headers that are not forwarded. They describe the client's connection, or carry credentials that this region has already checked. */
 const leftHere = new Set(
   'authorization connection content-length cookie expect host keep-alive te transfer-encoding'.split(' '),
 );
@@ -137,7 +137,7 @@ export function serveOtherRegions(
   });
 }
 
-/** A request forwarded from another region. Its body and its reply are each sent in one piece. */
+/** A request forwarded from another region. Neither its body nor its reply is streamed. */
 class DistantExchange implements KeyExchange {
   readonly method: string;
   readonly requestHeaders: IncomingHttpHeaders;
@@ -170,7 +170,7 @@ class DistantExchange implements KeyExchange {
   }
 
   receiveBody(): IncomingBody {
-    assert(false, 'the body has come with its request');
+    assert(false, 'a forwarded request must already contain its whole body');
   }
 
   mayQueue(): boolean {

@@ -1,8 +1,8 @@
 /**
  * Parses the headers of a `/kv` request, and builds the reply headers about versions and replicas.
  *
- * Headers that the store cannot honour are refused instead of ignored. A `Content-Encoding` is not stored, so
- * a later reply without it would mislabel the bytes.
+ * Headers that the store cannot honour are refused instead of ignored. For example, `Content-Encoding` is not stored, so a later GET would
+ * return the encoded bytes as if they were unencoded.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -22,7 +22,7 @@ export function checkWriteHeaders(headers: IncomingHttpHeaders): void {
   if (coding !== undefined && coding !== '' && coding.toLowerCase() !== 'identity') {
     throw new StoreError(
       'UNSUPPORTED_MEDIA_TYPE',
-      'Content-Encoding is not stored; send the encoded bytes without it, under a Content-Type that says so',
+      'Content-Encoding is not supported; omit it and use a Content-Type that describes the encoding, such as application/gzip',
     );
   }
   if (headers['content-range'] !== undefined) {
@@ -30,7 +30,7 @@ export function checkWriteHeaders(headers: IncomingHttpHeaders): void {
   }
 }
 
-/** Whether a request announces a body. */
+/** Whether the headers indicate that the request has a body. */
 export function hasBody(headers: IncomingHttpHeaders): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
 }
@@ -52,7 +52,7 @@ export function contentTypeOf(headers: IncomingHttpHeaders): string | undefined 
   return contentType;
 }
 
-/** The latest version that the client has seen. */
+/** Parses `X-Causal-Context`: the id of the latest version that the client has seen. Throws `BAD_REQUEST`. */
 export function causalContextOf(headers: IncomingHttpHeaders): Dot | undefined {
   const header = headers['x-causal-context'];
   if (header === undefined) return undefined;
@@ -60,8 +60,8 @@ export function causalContextOf(headers: IncomingHttpHeaders): Dot | undefined {
   if (dot === undefined) {
     // Keep `X-Causal-Context` in this message: released clients search for it to report `NO_SIBLINGS`.
     throw badRequest(
-      'X-Causal-Context must be the ETag of a reply for this key: ' +
-        'it keeps no siblings ("mini-dynamo settings" shows which keys do)',
+      'X-Causal-Context must be an ETag returned for this key, because the key does not have siblings enabled ' +
+        '("mini-dynamo settings" shows which prefixes do)',
     );
   }
   return dot;
@@ -77,7 +77,7 @@ export function replicaHeaders(replicas: Replicas): OutgoingHttpHeader[] {
   return ['X-Replicas-Answered', answered, 'X-Replicas-Required', replicas.required];
 }
 
-/** The headers about replicas, and the `ETag` of the version if there is one. */
+/** The `X-Replicas-*` headers, plus the `ETag` if a version id is given. */
 export function versionHeaders(dot: Dot | undefined, replicas: Replicas): OutgoingHttpHeader[] {
   const headers = replicaHeaders(replicas);
   return dot === undefined ? headers : [...headers, 'ETag', entityTagOf(dot)];

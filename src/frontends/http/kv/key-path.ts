@@ -1,10 +1,9 @@
 /**
  * Converts the request target `/kv/<key>` to the bytes of the key.
  *
- * Keys are any bytes: the path is percent-decoded byte by byte and never read as text, so `%ff` and
- * `%fe` are two keys. Everything after `/kv/` belongs to the key, slashes included. A path segment `.`
- * or `..` must be percent-encoded (`%2e%2e` is a key). In plain form it is refused, because proxies and
- * clients rewrite such paths to name another key (RFC 3986, §5.2.4).
+ * Keys are arbitrary bytes. The path is percent-decoded byte by byte and never interpreted as text, so `%ff` and `%fe` are different keys.
+ * Everything after `/kv/` belongs to the key, slashes included. A path segment `.` or `..` must be percent-encoded (`%2e%2e` is a key).
+ * Unencoded, it is refused, because proxies and clients normalise such paths, which changes the key (RFC 3986, §5.2.4).
  */
 
 import { badRequest, StoreError } from '../../../core/errors.ts';
@@ -29,17 +28,19 @@ const prefix = '/kv/';
 export function parseTarget(url: string): RequestTarget {
   const target = url.charCodeAt(0) === slash ? url : originForm(url);
   if (target.includes('#')) {
-    throw badRequest('the request target holds a "#"; encode it as %23');
+    throw badRequest('the request target contains a "#"; encode it as %23');
   }
   const mark = target.indexOf('?');
   const path = mark < 0 ? target : target.slice(0, mark);
   if (dotSegment.test(path)) {
-    throw badRequest('the path holds a "." or ".." segment; encode its dots as %2e if they belong to a key');
+    throw badRequest(
+      'the path contains a "." or ".." segment; encode its dots as %2e if they belong to a key',
+    );
   }
   return { path, query: mark < 0 ? '' : target.slice(mark + 1) };
 }
 
-/** Whether a path addresses a key, or is `/kv` without one. */
+/** Whether a path is `/kv` or starts with `/kv/`. */
 export function isKeyPath(path: string): boolean {
   return path.startsWith(prefix) || path === '/kv';
 }
@@ -59,7 +60,7 @@ export function keyIn(path: string): Uint8Array | undefined {
   }
 }
 
-/** Decodes percent-escapes to bytes; `+` stays a plus. Throws `BAD_REQUEST` for a broken escape. */
+/** Decodes percent-escapes to bytes; `+` stays a plus. Throws `BAD_REQUEST` for a malformed escape. */
 export function percentDecode(text: string): Uint8Array {
   if (!text.includes('%')) return Buffer.from(text, 'latin1');
   const bytes = new Uint8Array(text.length);
@@ -89,7 +90,7 @@ function originForm(url: string): string {
   return rest.charCodeAt(0) === slash ? rest : `/${rest}`;
 }
 
-/** Negative for a character that is not a hexadecimal digit, and past the end of the text. */
+/** The value of a hexadecimal digit. Returns -1 for any other character, and for the NaN that `charCodeAt` returns past the end. */
 function hexDigit(code: number): number {
   if (code >= 0x30 && code <= 0x39) return code - 0x30;
   const letter = code | 0x20;

@@ -1,4 +1,4 @@
-/** Builds the replies to `/kv` requests, for plain keys and for keys with siblings. */
+/** Builds the replies to `/kv` requests, both for last-write-wins keys and for keys with siblings (concurrent values). */
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type { Dot } from '../../../core/record/dot.ts';
@@ -15,27 +15,27 @@ export const askBeforeReuse = ['Cache-Control', 'no-cache'] as const;
 export const defaultContentType = 'application/octet-stream';
 export const clientsNotReading: ErrorReply = {
   code: 'OVERLOADED',
-  message: 'this node has too many queued replies that its clients have not read',
+  message: "this node's output buffers are full, because clients are not reading their replies",
 };
 
 const noGuards: readonly string[] = [];
 const asItIsCalled = ['X-Content-Type-Options', 'nosniff'] as const;
 const ofNobody = [...asItIsCalled, 'Content-Security-Policy', 'sandbox allow-scripts'] as const;
-/** Types that some browser renders as a page: `text/xsl` is XML, and `multipart/x-mixed-replace` may contain any type. */
+/** Content types that at least one browser renders as a page. `text/xsl` is XML, and `multipart/x-mixed-replace` may contain any type. */
 const pages = /html|xml|xsl|multipart/i;
 /** Common types that no browser renders as a page. */
 const harmless: ReadonlySet<string> = new Set([defaultContentType, 'text/plain', 'application/json']);
 
 /**
- * Headers that stop a browser from running a value as a page of this node's origin. Such a page would have all the permissions of
- * its visitor.
+ * Headers that stop a browser from running a stored value as a page in this node's origin. Its scripts would otherwise have all the
+ * permissions of the user who views it.
  */
 function guardsOf(contentType: string): readonly string[] {
   if (harmless.has(contentType)) return noGuards;
   return pages.test(contentType) ? ofNobody : asItIsCalled;
 }
 
-/** Replies to a read with the value, or with 304 if the client has this version. Appends to `headers`. */
+/** Replies to a read with the value, or with 304 if the client already has this version. Appends to `headers`. */
 export function sendValue(
   reply: KeyExchange,
   version: Pick<Version, 'dot' | 'expiresAtMs'> & ReadValue,
@@ -47,7 +47,7 @@ export function sendValue(
   const shown = isKnown ? undefined : shownValueOf(version, accept);
   const { isCollection, isJson } = shown ?? shownFormOf(version.contentType, accept);
   const tag = entityTagOf(version.dot);
-  // A strong tag would imply that the body equals the stored bytes.
+  // The JSON form gets a weak ETag, because a strong ETag would imply that the body equals the stored bytes.
   headers.push('ETag', isJson ? `W/${tag}` : tag, ...askBeforeReuse);
   if (version.expiresAtMs !== 0) headers.push('X-Expires-At', version.expiresAtMs);
   if (isCollection) headers.push('Vary', 'Accept');
@@ -62,15 +62,15 @@ export function sendValue(
 }
 
 /**
- * The value of `X-Stored-Type`, set if the reply's Content-Type differs from the stored type. Without it a client might overwrite a
- * hash with its JSON form, or mistake untyped text for binary data.
+ * The value of `X-Stored-Type`, which is sent if the reply's Content-Type differs from the stored type. Without this header, a client might
+ * overwrite a Redis hash with its JSON form, or mistake untyped text for binary data.
  */
 export function storedTypeOf(contentType: string, isJson: boolean): string | undefined {
   if (contentType === '') return 'none';
   return isJson ? contentType : undefined;
 }
 
-/** Replies to a read that found no value or no quorum. */
+/** Replies to a read that found no value or did not reach its quorum. */
 export function sendNoValue(
   reply: KeyExchange,
   outcome: Omit<Missing, 'digest'> | Unavailable,
@@ -102,7 +102,7 @@ export function sendWritten(
   reply.sendError({ code, message, details }, headers);
 }
 
-/** `sent` means that the write was passed to the node, so its outcome is unknown. */
+/** Replies to a write that threw `error`. `sent` means that the write was already passed to the node, so its outcome is unknown. */
 export function refuseWrite(reply: KeyExchange, error: unknown, sent: boolean): void {
   const description = errorReplyOf(error);
   if (sent && description.code !== 'BAD_REQUEST')
@@ -113,8 +113,8 @@ export function refuseWrite(reply: KeyExchange, error: unknown, sent: boolean): 
 const noBody = new Uint8Array(0);
 
 /**
- * Receives the body of a write if `room` (the memory budget for bodies) is given, then calls `write`, which applies it and replies. Never
- * rejects.
+ * Receives the request body, then calls `write`, which applies the write and replies. `room` is the memory budget for bodies; pass
+ * undefined if no body is expected. Never rejects.
  */
 export async function answerWrite(
   reply: KeyExchange,
@@ -127,7 +127,7 @@ export async function answerWrite(
     if (room !== undefined && reply.wholeBody === undefined)
       incoming = reply.receiveBody(room.load, room.bodyLimits);
     const body = incoming === undefined ? (reply.wholeBody ?? noBody) : await incoming.read();
-    // A client that disconnected in the middle of its body has written nothing.
+    // The client disconnected before sending the whole body, so nothing is written.
     if (body === undefined) return;
     sent = true;
     await write(body);

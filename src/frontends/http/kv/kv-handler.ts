@@ -1,19 +1,18 @@
 /**
- * `/kv/<key>`: the client API. It uses no framework, which would cost a third of its throughput.
+ * `/kv/<key>`: the client API. It uses no web framework, because one would reduce throughput by a third.
  *
  *   PUT     204                      stored durably on W replicas
- *   GET     200 or 404               R replicas answered; 304 when `If-None-Match` names the version
+ *   GET     200 or 404               R replicas answered; 304 when `If-None-Match` matches the version
  *   HEAD    like GET, without a body
- *   DELETE  204                      also for a key that never existed
+ *   DELETE  204                      even if the key never existed
  *   POST    200                      the sum after `?add=`; 204 for appending to a collection (`range-exchange.ts`)
  *
- * Every outcome carries `ETag` (the version id), `X-Replicas-Answered` and `X-Replicas-Required`. A
- * proxy may keep a value, but must revalidate it before each use. A client that returns an `ETag` as
- * `X-Causal-Context` makes its next write win over that version.
+ * Every outcome carries `ETag` (the version id), `X-Replicas-Answered` and `X-Replicas-Required`. A proxy may cache a value, but must
+ * revalidate it before each use. A client that sends an `ETag` back as `X-Causal-Context` makes its next write win over that version.
  *
- * A write that missed its quorum is answered with 503 or 507 and `outcome: "unknown"`, because some
- * replicas may have it; only `outcome: "not-applied"` guarantees that none has. Conditional writes are in
- * `atomic-writes.ts`, and keys that keep siblings in `sibling-exchange.ts`.
+ * A write that missed its quorum is answered with 503 or 507 and `outcome: "unknown"`, because some replicas may have it; only `outcome:
+ * "not-applied"` guarantees that no replica does. Conditional writes are in `atomic-writes.ts`, and keys with siblings (concurrent values)
+ * are in `sibling-exchange.ts`.
  */
 
 import { holdsSiblings } from '../../../core/siblings/sibling-record.ts';
@@ -66,7 +65,7 @@ import { isAboutStored, writerOfFormer } from './stored-siblings.ts';
 import { tracedExchange } from './traced-exchange.ts';
 
 export interface KeyHandlerOptions extends Store, BodyRoom {
-  /** Collects spans of requests; none by default. */
+  /** Collects trace spans of requests. Tracing is off by default. */
   readonly tracing?: Tracing | undefined;
 }
 
@@ -117,7 +116,10 @@ export class KeyHandler {
       case 'OPTIONS':
         return reply.send(204, ['Allow', allowed]);
       default:
-        reply.refuse({ code: 'METHOD_NOT_ALLOWED', message: `allowed are ${allowed}` }, ['Allow', allowed]);
+        reply.refuse({ code: 'METHOD_NOT_ALLOWED', message: `method not allowed; use one of ${allowed}` }, [
+          'Allow',
+          allowed,
+        ]);
     }
   }
 
@@ -208,7 +210,10 @@ export class KeyHandler {
     }
   }
 
-  /** Returns the value, or throws `NOT_SUPPORTED` if a member with an older release could not read it. */
+  /**
+   * Returns the value unchanged. Throws `NOT_SUPPORTED` if it is a hash with expiring fields and a node on an older release could not read
+   * it.
+   */
   #checked(value: Uint8Array, contentType = ''): Uint8Array {
     if (isExpiringHash({ value, contentType })) checkFieldExpiry(this.#node);
     return value;
@@ -234,7 +239,7 @@ export class KeyHandler {
     void answerWrite(reply, undefined, () => writeAgreed(this.#options, reply, write));
   }
 
-  /** Parses the key and options of a request. `value` is left empty: a PUT sets it later, and reads and deletes don't use it. */
+  /** Parses the key and options of a request. `value` is left empty; only a PUT needs it, and sets it later. */
   #requestOf(
     reply: KeyExchange,
     target: RequestTarget,
@@ -252,7 +257,7 @@ export class KeyHandler {
   }
 }
 
-/** A plain read or write that is passed to the node in a batch. */
+/** A quorum read or write (no consensus) that is passed to the node in a batch. */
 class GatheredRequest implements GatheredRead, GatheredWrite {
   readonly source: Uint8Array;
   readonly keyStart = 0;
@@ -328,13 +333,16 @@ function sendRead(reply: KeyExchange, outcome: ShownRead): void {
   const version = isWhole ? record.version : outcome.version;
   const { 'if-match': wanted } = reply.requestHeaders;
   if (wanted !== undefined && !isNamed(outcome, wanted)) {
-    const message = 'the key has another version';
+    const message = "the key's current version does not match If-Match";
     return reply.sendError({ code: 'CONDITION_FAILED', message }, versionHeaders(version.dot, outcome));
   }
   sendValue(reply, version, replicaHeaders(outcome), (tags) => isNamed(outcome, tags));
 }
 
-/** Whether a list of tags matches the value, including the version id that the value had before a consensus round rewrote it unchanged. */
+/**
+ * Whether a list of ETags matches the value. A consensus round may rewrite a value unchanged under a new version id, so the value's
+ * original id matches too.
+ */
 function isNamed({ version, record }: Extract<ReadOutcome, { kind: 'found' }>, header: string): boolean {
   if (namesVersion(header, version.dot)) return true;
   return record !== undefined && dotsOfEntityTags(header)?.some((dot) => isValueOf(record, dot)) === true;

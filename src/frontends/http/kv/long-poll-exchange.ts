@@ -1,4 +1,6 @@
-/** Checks the user's permission again when the reply to a long poll (long-poll.ts) is sent, since it may have been revoked. */
+/**
+ * Checks the user's read permission again before replying to a long poll (long-poll.ts), since it may have been revoked during the wait.
+ */
 
 import type { Access } from '../../access/access.ts';
 import type { KeyExchange } from './key-exchange.ts';
@@ -6,7 +8,7 @@ import { keyIn, type RequestTarget } from './key-path.ts';
 import { waitMsOf } from './long-poll.ts';
 import { SameExchange } from './delegating-exchange.ts';
 
-/** Returns the exchange itself for a request that doesn't wait. */
+/** Wraps the exchange to add the check. Returns it unchanged if the request is not a long poll or has no user. */
 export function judgedWhenAnswered(
   exchange: KeyExchange,
   { path }: RequestTarget,
@@ -17,7 +19,11 @@ export function judgedWhenAnswered(
   const key = keyIn(path);
   const send: KeyExchange['send'] = (...answer) => {
     if (key !== undefined && access.users?.presentOf(user)?.mayRead(key) === true) exchange.send(...answer);
-    else exchange.refuse({ code: 'LOGIN_REQUIRED', message: 'the user may not read this key any more' });
+    else
+      exchange.refuse({
+        code: 'LOGIN_REQUIRED',
+        message: 'the user no longer has permission to read this key',
+      });
   };
   return new SameExchange(exchange, { send });
 }

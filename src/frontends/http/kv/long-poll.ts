@@ -1,6 +1,6 @@
 /**
- * Long polling. A `GET` with `Prefer: wait=2` (RFC 7240) that would return 304 or 404 waits until the key changes, for at most that
- * many seconds. So a client that watches a key learns of each change at once, through any node.
+ * Long polling. A `GET` with `Prefer: wait=2` (RFC 7240) that would return 304 or 404 waits until the key changes, for at most that many
+ * seconds. So a client that watches a key learns of each change immediately, through any node.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -13,7 +13,7 @@ import type { FrontendLoad } from './key-exchange.ts';
 
 const { watchedKeysMax } = heapBudgetsFor();
 
-/** The wait that a request asks for, capped at the limit; 0 if it asks for none. */
+/** The wait requested by the `Prefer` header, capped at `newsWaitMsMax`; 0 if no wait is requested. */
 export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
   if (prefer === undefined) return 0;
   const text = Array.isArray(prefer) ? prefer.join() : prefer;
@@ -25,7 +25,7 @@ export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
 export interface Look<Outcome> {
   readonly outcome: Outcome;
   readonly isNews: boolean;
-  /** The version to watch from. Without it, the watch starts with one more read. */
+  /** The version that was read; the watch reports later changes. If it is absent, the watch starts with an extra read. */
   readonly version?: VersionDigest | undefined;
   /** When the value expires; 0 for never. Expiry writes no version, so it needs a timer. */
   readonly expiresAtMs?: number | undefined;
@@ -37,7 +37,7 @@ interface NewsWanted<Outcome> {
   readonly look: () => Promise<Look<Outcome>>;
 }
 
-/** Reads the key until it has changed, the wait times out, or the client disconnects. */
+/** Re-reads the key until it has changed, the wait times out, or the client disconnects. Returns the result of the last read. */
 export async function readNews<Outcome>(
   node: Pick<NodeApi, 'watch' | 'watchedKeys' | 'wallNow'>,
   { key, client }: KeyRequest,
@@ -64,7 +64,8 @@ export async function readNews<Outcome>(
       load.requests--;
       await new Promise<void>((resolve) => (wake = resolve));
       load.requests++;
-      // A watch misses no change, so the last read is still current. If the watch limit was reached, read again instead.
+      // The wait timed out and the watch reported no change, so the last read is still current. Without a watch (too many keys are
+      // watched), read again.
       if (!isDue && endWatch !== undefined) return outcome;
     }
   } finally {

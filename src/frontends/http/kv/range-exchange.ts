@@ -1,11 +1,11 @@
 /**
  * Transfers large collections in parts, for exports and imports (range requests, RFC 9110, §14, with the unit `items`):
  *
- *   GET   Range: items=5000-                   206, with one part that starts at this item
+ *   GET   Range: items=5000-                   206, with the part that starts at item 5000
  *   POST  Content-Range: items 5000-9999/*     204 once the items are appended to the existing 5,000
  *
- * All requests that send the first part's `ETag` in `If-Match` read the same version, even if the key changes meanwhile: the node
- * caches the root pages of that version. If it can no longer read that version, the reply is 412.
+ * Requests that send the first part's `ETag` in `If-Match` all read the same version, even if the key changes, because the node caches that
+ * version's root pages. If the node can no longer read that version, the reply is 412.
  *
  * Appending is idempotent: a part that is sent again is not added twice.
  */
@@ -30,7 +30,7 @@ import { outOfReach } from '../../values/whole-value.ts';
 
 type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
-/** The outcome of an append. `there`: already appended. `other`: the key does not hold the preceding items. */
+/** The outcome of an append. `there`: the items were already appended. `other`: the key does not hold the items that precede them. */
 type Added = 'added' | 'there' | 'other';
 
 /** A chunk of a collection that a client sends to be appended. */
@@ -40,41 +40,41 @@ interface SentPart {
   readonly writtenAs: Dot | undefined;
 }
 
-/** The maximum number of cached versions that are being read in parts; each takes a few kilobytes. */
+/** Maximum number of versions cached for range reads in progress. Each takes a few kilobytes. */
 const copiesMax = 256;
 const range = /^items=(\d{1,12})-$/;
 const contentRange = /^items (\d{1,12})-(\d{1,12})\/(?:\*|\d{1,12})$/;
 
-/** The first position in the `Range` header; undefined if the client wants the whole value. */
+/** The index of the first item requested by the `Range` header; undefined if the client wants the whole value. */
 export function firstItemOf({ range: header }: IncomingHttpHeaders): number | undefined {
   const [, first] = header === undefined ? [] : (range.exec(header) ?? []);
   return first === undefined ? undefined : Number(first);
 }
 
-/** Where the items of a body belong. Throws `BAD_REQUEST`. */
+/** Parses `Content-Range` into item indexes, with `end` exclusive. Throws `BAD_REQUEST`. */
 function placeOf({ 'content-range': header }: IncomingHttpHeaders): SentPart['place'] {
   const [, first, last] = contentRange.exec(String(header)) ?? [];
   if (first !== undefined && last !== undefined) return { start: Number(first), end: Number(last) + 1 };
-  throw badRequest('Content-Range must be like "items 5000-9999/*"');
+  throw badRequest('Content-Range must have the form "items 5000-9999/*"');
 }
 
 export class PartExchange {
   readonly #store: Store;
-  /** The cached versions by key and tag, oldest first. */
+  /** The cached versions by key and version id, oldest first. */
   readonly #copies = new Map<string, Found>();
 
   constructor(store: Store) {
     this.#store = store;
   }
 
-  /** The cached version that `If-Match` names, if any. */
+  /** The cached version that matches `If-Match`, if any. */
   copyOf({ requestHeaders }: KeyExchange, key: Uint8Array): Found | undefined {
     const { 'if-match': tag } = requestHeaders;
     const dots = (tag === undefined ? undefined : dotsOfEntityTags(tag)) ?? [];
     return dots.map((dot) => this.#copies.get(nameOf(key, dot))).find((copy) => copy !== undefined);
   }
 
-  /** Sends the items from a position on. Rejects with `QUORUM_NOT_MET` if they cannot be fetched. */
+  /** Sends the part that starts at item `first`. Rejects with `QUORUM_NOT_MET` if its items cannot be fetched. */
   async send(
     reply: KeyExchange,
     key: Uint8Array,
@@ -95,7 +95,7 @@ export class PartExchange {
     }
     const { part, size } = read.result;
     if (part === undefined) {
-      const error = { code: 'BAD_REQUEST', status: 416, message: `there is no item ${first}` } as const;
+      const error = { code: 'BAD_REQUEST', status: 416, message: `item ${first} is out of range` } as const;
       return reply.sendError(error, ['Content-Range', `items */${size}`]);
     }
     if (part.end === size) this.#copies.delete(name);
@@ -121,7 +121,7 @@ export class PartExchange {
     const part = decodeCollection({ value, contentType });
     if (part === undefined || part.size !== place.end - place.start) {
       throw badRequest(
-        'the body must have the items of Content-Range, in the format that a range GET returns',
+        'the body must contain exactly the items given in Content-Range, in the format that a range GET returns',
       );
     }
     const work = workOnKey(request, (held) => this.#added(held, { part, place, writtenAs }));

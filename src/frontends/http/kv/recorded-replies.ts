@@ -1,4 +1,4 @@
-/** Records failed and slow requests for keys, and the writer of each key, when their replies are sent. */
+/** Records failed and slow key requests when their replies are sent. Also records which client wrote each key. */
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { tokenOf, type Token } from '../../../core/ring/token.ts';
@@ -24,7 +24,7 @@ export interface AnsweredRequest {
 }
 
 const wordBytesMax = 200;
-/** Other parameters may hold a prefix, a key, or a misplaced token. */
+/** The query parameters that are safe to record. Others may contain a key, a key prefix, or a misplaced access token. */
 const shownOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
 
 export class NotedReplies {
@@ -38,7 +38,7 @@ export class NotedReplies {
     this.#activity = activity;
   }
 
-  /** `failure` is the error that the client gets. */
+  /** Records a finished request. `failure` is the error sent to the client, if any. */
   note(request: AnsweredRequest, tookMs: number, failure: ErrorReply | undefined): void {
     const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
     if (!isRead(request) && isStored) this.#noteWrite(request);
@@ -46,7 +46,7 @@ export class NotedReplies {
       this.#recent.noteFailed(failureOf(request, failure), () => this.#described(request, tookMs));
     } else if (tookMs > this.#recent.slowerThanMs && !isWaiting(request)) {
       const described = this.#described(request, tookMs);
-      // "Not found" is the result of a read.
+      // `NOT_FOUND` is a normal read result, so it is not recorded as a failure.
       const isDone = failure === undefined || failure.code === 'NOT_FOUND';
       if (described.keys.length > 0)
         this.#recent.noteSlow(described, isDone ? undefined : failureOf(request, failure));
@@ -92,7 +92,7 @@ export class NotedReplies {
     if (name === undefined) {
       const { 'user-agent': agent = '' } = requestHeaders;
       name = agent.startsWith('Mozilla/') ? 'a browser' : (agent.split(/[ /]/, 1)[0] ?? '');
-      // Too many programs run on Node for this name to identify a client.
+      // Node.js's default user agents are too common to identify a client.
       if (/^(?:|node|undici)$/.test(name)) name = remoteAddress;
       this.#names.set(requestHeaders, name);
     }
@@ -112,8 +112,8 @@ function failureOf(request: AnsweredRequest, { code, message, details = {} }: Er
 }
 
 /**
- * Whether a request is a client's request for keys. The console's polling is excluded, since its failures would crowd out the
- * clients' failures.
+ * Whether the URL is a key request from an application. The web console's polling is excluded, because its failures would crowd the
+ * applications' failures out of the log.
  */
 function isOfClient(url: string): boolean {
   return url.startsWith('/k') && !/^\/keys\/(?:tree|about|activity)\b/.test(url);

@@ -39,7 +39,7 @@ test('a quorum lies between 1 and N', () => {
   ]) {
     assert.throws(
       () => parseRequestOptions(query, rules),
-      /query parameter "[rw]" is .* allowed are 1 to 3/,
+      /query parameter "[rw]" is .* expected 1 to 3/,
       query,
     );
   }
@@ -50,7 +50,7 @@ test('the quorum mode is strict or sloppy, once', () => {
   for (const query of ['mode=', 'mode', 'mode=STRICT', 'mode=1', 'mode=strict%20']) {
     assert.throws(
       () => parseRequestOptions(query, rules),
-      /query parameter "mode" is ".*"; allowed are strict and sloppy/,
+      /query parameter "mode" is ".*"; expected strict or sloppy/,
       query,
     );
   }
@@ -71,7 +71,7 @@ test('times have an upper limit', () => {
 test('an unknown, repeated or misplaced parameter is named', () => {
   assert.throws(
     () => parseRequestOptions('W=2', rules),
-    /unknown query parameter "W"; allowed are r, w, mode, timeout, ttl, expires_at, regions$/,
+    /unknown query parameter "W"; valid parameters are r, w, mode, timeout, ttl, expires_at, regions$/,
   );
   assert.throws(() => parseRequestOptions('__proto__=2', rules), /unknown query parameter "__proto__"/);
   assert.throws(() => parseRequestOptions('r=1&r=2', rules), /"r" is given twice/);
@@ -80,13 +80,17 @@ test('an unknown, repeated or misplaced parameter is named', () => {
     /"ttl" or "expires_at" is given twice/,
   );
   for (const [method, query, message] of [
-    ['GET', 'ttl=5', /"ttl" is not for GET; allowed are r, w, mode, timeout, read$/],
-    ['PUT', 'add=5', /"add" is not for PUT/],
-    ['POST', 'add=5&w=2', /"w" is not for POST; allowed are add, least, ttl, timeout, regions$/],
+    ['GET', 'ttl=5', /"ttl" is not valid for GET; valid parameters are r, w, mode, timeout, read$/],
+    ['PUT', 'add=5', /"add" is not valid for PUT/],
+    [
+      'POST',
+      'add=5&w=2',
+      /"w" is not valid for POST; valid parameters are add, least, ttl, timeout, regions$/,
+    ],
     ['POST', 'add=1&add=1', /"add" is given twice/],
     ['POST', 'add=1&least=0&least=0', /"least" is given twice/],
-    ['POST', 'add=1&least=none', /"least" is "none"; allowed are whole numbers/],
-    ['PUT', 'least=0', /"least" is not for PUT/],
+    ['POST', 'add=1&least=none', /"least" is "none"; expected a 64-bit integer/],
+    ['PUT', 'least=0', /"least" is not valid for PUT/],
   ] as const) {
     assert.throws(() => parseRequestOptions(query, { ...rules, method }), message);
   }

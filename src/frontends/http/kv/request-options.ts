@@ -1,9 +1,13 @@
 /**
- * Parses the query of a `/kv` request: `?r=`, `?w=`, `?mode=`, `?timeout=`, for a GET also `?read=home`, for a write `?regions=`, for
- * a PUT `?ttl=` or `?expires_at=`, and for a POST `?add=`, `?least=`, `?ttl=` and `?timeout=`.
+ * Parses the query string of a `/kv` request:
  *
- * An unknown or repeated parameter is refused instead of ignored: a misspelt `?W=3` that silently wrote
- * with the default quorum would give a weaker guarantee than the client asked for.
+ * - GET, PUT and DELETE accept `r`, `w`, `mode` and `timeout`.
+ * - GET also accepts `read=home`, and PUT accepts `ttl` or `expires_at`.
+ * - POST accepts `add`, `least`, `ttl` and `timeout`.
+ * - All writes accept `regions`.
+ *
+ * An unknown or repeated parameter is refused instead of ignored. Otherwise a misspelt `?W=3` would silently use the default quorum, a
+ * weaker guarantee than the client requested.
  */
 
 import type { NodeConfig } from '../../../core/config.ts';
@@ -17,13 +21,13 @@ export interface KeyRequestOptions {
   readonly w?: number;
   readonly quorumMode?: NodeConfig['quorumMode'];
   readonly timeoutMs?: number;
-  /** Wall milliseconds from which the value counts as deleted. */
+  /** When the value expires, in wall-clock milliseconds. */
   readonly expiresAtMs?: number;
   /** The requested TTL. `expiresAtMs` was computed from it with this node's clock. An atomic update recomputes the expiry. */
   readonly ttlMs?: number;
   /** The number that a POST adds to the value. */
   readonly add?: WholeNumber;
-  /** The minimum allowed sum. */
+  /** The minimum allowed result of the addition. */
   readonly least?: WholeNumber;
 }
 
@@ -45,17 +49,14 @@ const ofPosts = ['add', 'least', 'ttl', 'timeout', 'regions'];
 const allNames = new Set([...ofReads, ...ofPuts, ...ofPosts]);
 
 export interface RequestRules {
-  /** N. */
+  /** The replication factor N. */
   readonly replicas: number;
   readonly method: string | undefined;
-  /** Wall milliseconds. */
+  /** Returns the wall-clock time in milliseconds. */
   readonly wallNow: () => number;
 }
 
-/**
- * Reads the raw query of a request. Throws `BAD_REQUEST` naming the parameter, or `CONDITION_FAILED` for a value that
- * has expired.
- */
+/** Parses a raw query string. Throws `BAD_REQUEST` for an invalid parameter, or `CONDITION_FAILED` if `expires_at` is in the past. */
 export function parseRequestOptions(query: string, rules: RequestRules): KeyRequestOptions {
   const { replicas, method, wallNow } = rules;
   if (query === '') return none;
@@ -65,9 +66,9 @@ export function parseRequestOptions(query: string, rules: RequestRules): KeyRequ
     if (!allowed.includes(name)) {
       const text = JSON.stringify(name.slice(0, 64));
       const what = allNames.has(name)
-        ? `query parameter ${text} is not for ${method}`
+        ? `query parameter ${text} is not valid for ${method}`
         : `unknown query parameter ${text}`;
-      throw badRequest(`${what}; allowed are ${allowed.join(', ')}`);
+      throw badRequest(`${what}; valid parameters are ${allowed.join(', ')}`);
     }
     if (name === 'add' || name === 'least') {
       if (options[name] !== undefined) throw doubled(name);
@@ -75,13 +76,13 @@ export function parseRequestOptions(query: string, rules: RequestRules): KeyRequ
       continue;
     }
     if (name === 'read') {
-      // The request has already been forwarded to the home region (home-exchange.ts).
-      if (value !== 'home') throw badRequest('query parameter "read" can only be home');
+      // Only validated here: home-exchange.ts has already forwarded the request to the key's home region.
+      if (value !== 'home') throw badRequest('query parameter "read" must be "home"');
       continue;
     }
     if (name === 'regions') {
-      // cross-region-exchange.ts makes the reply wait for the other region.
-      if (value !== '1' && value !== '2') throw badRequest('query parameter "regions" can only be 1 or 2');
+      // Only validated here: cross-region-exchange.ts makes the reply wait for the other region.
+      if (value !== '1' && value !== '2') throw badRequest('query parameter "regions" must be 1 or 2');
       continue;
     }
     if (name === 'mode') {
@@ -129,19 +130,19 @@ function parameterOf(name: string, replicas: number): Parameter {
   }
 }
 
-/** Throws `CONDITION_FAILED` for a time that has passed. */
+/** Returns `expiresAtMs`, or throws `CONDITION_FAILED` if that time has passed. */
 export function checkedExpiry(expiresAtMs: number, nowMs: number): number {
   if (expiresAtMs > nowMs) return expiresAtMs;
   throw new StoreError(
     'CONDITION_FAILED',
-    `the value has expired: "expires_at" is ${expiresAtMs}, and the time is now ${nowMs}`,
+    `"expires_at" is in the past: it is ${expiresAtMs}, and the current time is ${nowMs}`,
   );
 }
 
 function parseMode(text: string): NodeConfig['quorumMode'] {
   if (text === 'strict' || text === 'sloppy') return text;
   throw badRequest(
-    `query parameter "mode" is ${JSON.stringify(text.slice(0, 64))}; allowed are strict and sloppy`,
+    `query parameter "mode" is ${JSON.stringify(text.slice(0, 64))}; expected strict or sloppy`,
   );
 }
 
@@ -150,7 +151,7 @@ function parseWholeNumber(name: string, text: string): WholeNumber {
   if (value !== undefined) return value;
   throw badRequest(
     `query parameter "${name}" is ${JSON.stringify(text.slice(0, 64))}; ` +
-      'allowed are whole numbers of 64 bits, such as 5 or -5',
+      'expected a 64-bit integer, such as 5 or -5',
   );
 }
 
@@ -163,7 +164,7 @@ function parseInteger(name: string, text: string, parameter: Parameter): number 
   if (value < 1 || value > parameter.max) {
     throw badRequest(
       `query parameter "${name}" is ${JSON.stringify(text.slice(0, 64))}; ` +
-        `allowed are 1 to ${parameter.max} ${parameter.unit}`,
+        `expected 1 to ${parameter.max} ${parameter.unit}`,
     );
   }
   return value;

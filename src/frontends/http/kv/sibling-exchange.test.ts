@@ -105,10 +105,15 @@ test('siblings are returned as multipart if the client prefers it', async (conte
 test('a request that needs a single value is refused with advice, and nothing is written', async (context) => {
   const { request, node } = await startHarness(context, { siblings });
   const refusals = [
-    ['PUT', path, { 'If-None-Match': '*' }, /^If-None-Match needs .* X-Causal-Context of that read/],
-    ['PUT', path, { 'If-Match': '"1-0-n1.a"' }, /^If-Match needs/],
-    ['DELETE', path, { 'X-Retry-Of': '"1-0-n1.a"' }, /^X-Retry-Of needs/],
-    ['POST', `${path}?add=1`, {}, /^\?add= needs/],
+    [
+      'PUT',
+      path,
+      { 'If-None-Match': '*' },
+      /^If-None-Match is not supported .* X-Causal-Context from that read/,
+    ],
+    ['PUT', path, { 'If-Match': '"1-0-n1.a"' }, /^If-Match is not supported/],
+    ['DELETE', path, { 'X-Retry-Of': '"1-0-n1.a"' }, /^X-Retry-Of is not supported/],
+    ['POST', `${path}?add=1`, {}, /^\?add= is not supported/],
     ['PUT', `${path}?W=1`, {}, /unknown query parameter "W"/],
     ['PUT', path, { 'X-Causal-Context': '"1-0-n1.a", "1-0"' }, /not a causal context of this key/],
     ['DELETE', path, { 'X-Causal-Context': 'AAAA' }, /not a causal context of this key/],

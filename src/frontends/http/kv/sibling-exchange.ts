@@ -1,11 +1,11 @@
 /**
- * `/kv/<key>` for keys that keep siblings: concurrent writes are all kept until a client merges them.
+ * `/kv/<key>` for keys with siblings: the values of concurrent writes are all kept until a client merges them.
  *
- *   GET     200 with the only value, or 300 with all of them: as JSON, or as the parts of `multipart/mixed`
+ *   GET     200 if there is one value; otherwise 300 with all values, as JSON or `multipart/mixed`
  *   PUT     204; replaces the siblings that `X-Causal-Context` covers, and keeps the rest
- *   DELETE  204; deletes the siblings that `X-Causal-Context` covers, or without it all that a read finds now
+ *   DELETE  204; deletes the siblings that `X-Causal-Context` covers, or all current siblings if the header is absent
  *
- * Each reply has the `X-Causal-Context` for the client's next write. Conditions and `?add=` need a single value, so they are
+ * Each reply has the `X-Causal-Context` for the client's next write. Conditional writes and `?add=` need a single value, so they are
  * refused.
  */
 
@@ -40,15 +40,15 @@ import { isAboutStored } from './stored-siblings.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 
 export interface SiblingExchangeOptions extends Store, BodyRoom {
-  /** Serves the read as for a plain key. */
+  /** Serves a read through the normal path for keys without siblings. */
   readonly readPlain: (reply: KeyExchange, target: RequestTarget) => void;
-  /** N. */
+  /** The replication factor N. */
   readonly replicas: number;
 }
 
 type Found = Extract<SiblingsOutcome, { readonly kind: 'found' }>;
 
-/** Headers of writes that depend on a single value, with their spelling for error messages. */
+/** Headers that require a key with a single value, mapped to their spelling in error messages. */
 const conditions = {
   'if-match': 'If-Match',
   'if-none-match': 'If-None-Match',
@@ -62,7 +62,7 @@ export class SiblingExchange {
     this.#options = options;
   }
 
-  /** Answers the request and returns true, if it is for a key that keeps siblings. */
+  /** Handles the request and returns true if siblings are enabled for its key. Otherwise returns false. */
   takes(reply: KeyExchange, target: RequestTarget): boolean {
     const { path, query } = target;
     if (this.#options.node.siblings.keys.prefixes.length === 0) return false;
@@ -96,7 +96,7 @@ export class SiblingExchange {
     }
   }
 
-  /** Reads the siblings, as a long poll if the client asks for one. */
+  /** Reads the siblings. If the request is a long poll, waits for a change first. */
   async #read(reply: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome> {
     const { node, load } = this.#options;
     const { siblings } = node;
@@ -109,7 +109,7 @@ export class SiblingExchange {
       if (outcome.kind === 'missing') return { outcome, isNews: known !== undefined };
       const [only, ...others] = outcome.siblings;
       const isKnown = only !== undefined && known !== undefined && namesVersion(known, only.dot);
-      // For a large collection, the plain read does the waiting.
+      // Return a large collection immediately: `#get` passes it to `readPlain`, which runs its own long poll.
       const isNews = !isKnown || others.length > 0 || outcome.isLong;
       return { outcome, isNews, expiresAtMs: only?.expiresAtMs };
     };
@@ -146,7 +146,7 @@ export class SiblingExchange {
   }
 }
 
-/** Throws `BAD_REQUEST` and others for headers that a write of a sibling can't honour. */
+/** Returns the `X-Causal-Context` of a write. Throws if the request has headers that are not supported for keys with siblings. */
 function contextOfWrite(headers: IncomingHttpHeaders): string | undefined {
   checkWriteHeaders(headers);
   for (const [header, name] of Object.entries(conditions)) {
@@ -158,8 +158,8 @@ function contextOfWrite(headers: IncomingHttpHeaders): string | undefined {
 
 function refusalOf(name: string): StoreError {
   return badRequest(
-    `${name} needs a key with one value, and this one keeps siblings: read it, merge the siblings, and PUT the result ` +
-      'with the X-Causal-Context of that read',
+    `${name} is not supported for keys with siblings. Read the key, merge the siblings, and PUT the result ` +
+      'with the X-Causal-Context from that read',
   );
 }
 
@@ -174,14 +174,17 @@ function sendRead(reply: KeyExchange, outcome: SiblingsOutcome): void {
   headers.push(...contextHeader(outcome.context));
   const { 'if-match': wanted } = reply.requestHeaders;
   if (wanted !== undefined && !siblings.some(({ dot }) => namesVersion(wanted, dot))) {
-    return reply.sendError({ code: 'CONDITION_FAILED', message: 'the key has another version' }, headers);
+    return reply.sendError(
+      { code: 'CONDITION_FAILED', message: 'no current version of the key matches If-Match' },
+      headers,
+    );
   }
   const [only, ...others] = siblings;
   if (only !== undefined && others.length === 0) sendValue(reply, only, headers);
   else sendAll(reply, outcome, headers);
 }
 
-/** Answers with several values, in the form that the client prefers. */
+/** Replies with all siblings (status 300), in the format that the client prefers. */
 function sendAll(reply: KeyExchange, { siblings }: Found, headers: OutgoingHttpHeader[]): void {
   const { accept = '' } = reply.requestHeaders;
   const parts = qualityOf(accept, ['multipart/mixed', 'multipart/*']);
@@ -211,7 +214,7 @@ function jsonOf(siblings: readonly Sibling[]): string {
   return `${JSON.stringify({ siblings: shown })}\n`;
 }
 
-/** RFC 2046, §5.1. */
+/** Encodes the siblings as a `multipart/mixed` body (RFC 2046, §5.1). */
 function partsOf(siblings: readonly Sibling[], boundary: string): Buffer {
   const parts = siblings.flatMap((sibling) => {
     const { value, contentType } = shownValueOf(sibling);

@@ -1,6 +1,7 @@
 /**
- * Reads and writes siblings in their stored form, one value that includes the key's causal context, for exports, backups and
- * restores. Merging that value again is idempotent, and resurrects no replaced sibling.
+ * Reads and writes a key's siblings (concurrent values) in their stored form, for exports, backups and restores. The stored form is a
+ * single value that holds all siblings and the key's causal context. Restoring it is an idempotent merge, and never resurrects a sibling
+ * that has been replaced.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -24,7 +25,10 @@ export function isAboutStored({ method, requestHeaders }: KeyExchange): boolean 
     : former !== undefined;
 }
 
-/** The writer for a restored version: the node itself, or an adapter that converts between plain values and siblings. */
+/**
+ * Chooses how to write a restored version: directly through the node, or through an adapter that converts between single values and
+ * siblings.
+ */
 export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRequest): FormerWriter {
   const { siblings } = node;
   if (!siblings.keys.has(keyBytes(key))) {
@@ -35,8 +39,8 @@ export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRe
     ...(contentType === siblingsType ? { isKnownTo: (held) => isKnownTo(held, value) } : {}),
     put: (request) => {
       if (contentType === siblingsType) return node.put(withContext(request));
-      // Store a plain value as a sibling. Otherwise this node's next write would overwrite it, although that write's causal context does
-      // not cover it.
+      // Store a single value as a sibling. If it were stored as is, this node's next write would overwrite it even if that writer had not
+      // seen it.
       const { context: _context, writtenAs: _writtenAs, ...write } = request;
       return siblings.write(write);
     },
@@ -44,7 +48,7 @@ export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRe
   };
 }
 
-/** Whether merging the siblings would change nothing. */
+/** Whether merging the encoded siblings in `value` into the stored record would change nothing. */
 function isKnownTo(held: StoredRecord, value: Uint8Array): boolean {
   const arriving = decodeSiblings(value);
   if (arriving === undefined) return false;
@@ -53,8 +57,8 @@ function isKnownTo(held: StoredRecord, value: Uint8Array): boolean {
 }
 
 /**
- * Restores stored siblings to a plain key: a single sibling becomes the value, an empty list deletes the key, and several siblings are
- * refused.
+ * Returns a writer that restores stored siblings to a key that has siblings disabled. A single sibling becomes the value, an empty list
+ * deletes the key, and multiple siblings are refused.
  */
 function plainWriterOfSiblings(node: NodeApi): FormerWriter {
   return {
@@ -66,7 +70,7 @@ function plainWriterOfSiblings(node: NodeApi): FormerWriter {
       const { value, contentType, expiresAtMs } = only;
       if (siblings.length === 1) return await node.put({ ...request, value, contentType, expiresAtMs });
       throw badRequest(
-        `the value has ${siblings.length} siblings, but this key keeps none: enable siblings for its prefix ("mini-dynamo settings")`,
+        `the value has ${siblings.length} siblings, but this key can hold only one value; enable siblings for its prefix ("mini-dynamo settings")`,
       );
     },
     delete: (request) => node.delete(request),
@@ -74,11 +78,11 @@ function plainWriterOfSiblings(node: NodeApi): FormerWriter {
 }
 
 /**
- * Sets the request's context to the latest timestamp in the siblings' causal context. The node then refuses the write if that timestamp is
- * in the future, where it would hide later writes.
+ * Sets the request's context to the latest timestamp in the siblings' causal context. This makes the node refuse the write if that
+ * timestamp is in the future. Such a timestamp would hide later writes.
  */
 function withContext(request: PutRequest): PutRequest {
   const latest = latestSeen(decodeSiblings(request.value)?.seen ?? new Map());
-  if (latest === undefined) throw badRequest(`the value is not of the type ${siblingsType}`);
+  if (latest === undefined) throw badRequest(`the body is not a valid ${siblingsType} value`);
   return { ...request, context: { ...latest, actor: '' } };
 }

@@ -9,7 +9,7 @@ import { SameExchange } from './delegating-exchange.ts';
 export function tracedExchange(exchange: KeyExchange, tracing: Tracing): KeyExchange {
   const { method = '', requestHeaders } = exchange;
   const { traceparent } = requestHeaders;
-  // Keys may be secret, so none is named.
+  // Keys may be sensitive, so the span never includes the key.
   const route = '/kv/{key}';
   const span = tracing.answer(`${method} ${route}`, {
     of: typeof traceparent === 'string' ? traceparent : undefined,

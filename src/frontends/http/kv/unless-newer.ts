@@ -1,11 +1,11 @@
 /**
- * Writes with `X-Unless-Newer-Than`: restores a version from a backup or export, unless the key has a newer version. A delete
- * counts as a version.
+ * Writes with `X-Unless-Newer-Than`, which restore a version from a backup or export unless the key has a newer version. A delete counts as
+ * a version.
  *
- * The key is read first. Then the version is written with a timestamp a few seconds in the past, so that it loses to any write that
- * comes in between. Its new version id (dot) also encodes its original timestamp (core/record/former-dot.ts), so if two imports write the
- * same key, the originally newer version wins, whichever import runs first. Unlike a conditional write under consensus, this does not slow
- * down later writes to the key.
+ * The key is read first. Then the value is written with a timestamp a few seconds in the past, so that it loses to any write that arrives
+ * after the read. The new version id also encodes the value's original timestamp (core/record/former-dot.ts). So if two imports write the
+ * same key, the value with the later original timestamp wins, whichever import runs first. Unlike a conditional write under consensus, this
+ * does not slow down later writes to the key.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -42,7 +42,7 @@ export function formerVersionOf(headers: IncomingHttpHeaders): Dot | undefined {
   if (header === undefined) return undefined;
   const dot = latestOfEntityTags(String(header));
   if (dot !== undefined) return dot;
-  throw badRequest('X-Unless-Newer-Than must be the ETag under which the value was written');
+  throw badRequest('X-Unless-Newer-Than must be the original ETag of the value being restored');
 }
 
 /** Restores a value whose original version was `writtenAs`. */
@@ -61,7 +61,7 @@ export async function writeFormer(
     const isKnown = read.record && node.isKnownTo?.(read.record);
     const order =
       isKnown === undefined ? compareWritten(firstDotOf(read) ?? dot, writtenAs) : isKnown ? 1 : -1;
-    // Among versions with the same timestamp, the later import wins.
+    // If the timestamps are equal, skip the write only if the values are equal too. Otherwise the later import wins.
     const isHeld = order === 0 && !isDelete && holds(read, request);
     if (order > 0 || isHeld) return { kind: 'newer', dot, answered, required };
   }
@@ -70,7 +70,7 @@ export async function writeFormer(
   return isDelete ? node.delete(write) : node.put(write);
 }
 
-/** For a version written through consensus: a version id with the timestamp at which the value was first written. */
+/** For a value written through consensus, returns a version id with its original write time. Otherwise returns undefined. */
 function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): Dot | undefined {
   const time = record?.history?.written;
   return time && { ...time, actor: '' };
@@ -78,6 +78,6 @@ function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): 
 
 function holds(read: ReadOutcome, { value, contentType = '' }: PutRequest): boolean {
   if (read.kind !== 'found' || read.version.contentType !== contentType) return false;
-  // Equal timestamps are enough to treat a large collection as unchanged; comparing all of it would be slow.
+  // Comparing a large collection would be slow, so it counts as equal whenever the timestamps are equal.
   return read.version.isTree === true || equalBytes(read.version.value, value);
 }

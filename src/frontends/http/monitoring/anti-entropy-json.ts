@@ -1,6 +1,6 @@
 /**
  * `/debug/ae`: anti-entropy status. The first fields are kept for compatibility with this project's predecessor, a demo written in Go. The
- * others show the state of each other replica, and whether this node may have lost acknowledged writes in any partition (`evidence`).
+ * rest show the sync state of each peer replica (`owners`), and whether this node may have lost acknowledged writes (`evidence`).
  */
 
 import { textOfToken } from '../../../core/ring/token.ts';
@@ -10,7 +10,7 @@ import { keyFieldsOf } from '../../values/json-key.ts';
 
 const unreadableShownMax = 100;
 
-/** Lists only the keys that `user` may read; all keys if there is no user. */
+/** Builds the response. Its list of corrupt keys includes only keys that `user` may read, or all keys if there is no user. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
   const { isEnabled, intervalMs, doubted, lastSession, owners, hygiene, unreadable } = status;
   const named =
@@ -22,14 +22,14 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
   return {
     enabled: isEnabled,
     interval_ms: intervalMs,
-    // Counts partitions: keys are compared one by one only where a partition differs.
+    // This counts partitions, not keys, because keys are compared individually only in partitions that differ.
     last_compared: lastSession?.compared ?? 0,
     last_dur_ms: Math.round(lastSession?.tookMs ?? 0),
     last_error: lastSession?.error ?? '',
     last_peer: lastSession?.peer ?? '',
     last_pulled: lastSession?.fetched ?? 0,
     last_run_unix: Math.floor((lastSession?.atWallMs ?? 0) / 1_000),
-    // There is no limit per tick: all differing records are fetched, as fast as the client load allows.
+    // Always 0, because there is no per-tick limit. All differing records are fetched, as fast as the client load allows.
     max_per_tick: 0,
     total_errors: total((owner) => owner.errors),
     total_pulled: total((owner) => owner.fetched),

@@ -51,7 +51,7 @@ test('a node summarizes itself with the remarks of status, except those on tombs
   );
   assert.match(
     own.remarks.join('\n'),
-    /^n1: does not vouch yet for 2 partitions \(lost\)\nn1: differs from n2: /m,
+    /^n1: may be missing acknowledged writes in 2 partitions until repair completes \(lost\)\nn1: differs from n2: /m,
   );
   assert.doesNotMatch(own.remarks.join('\n'), /floor/);
 });
@@ -90,7 +90,7 @@ test('the cluster summary lists the members in order, each with its own statisti
   assert.deepEqual(states, ['n1 up', 'n2 slow', 'n10 down']);
   assert.deepEqual(ill.remarks.slice(0, 2), [
     'n1: too few nodes for writes',
-    'n10 is down, last heard 4 min ago. Next: start n10.',
+    'n10 is down, last seen 4 min ago. Next: start n10.',
   ]);
 
   others.figuresOf = () => Promise.reject(new Error('it ended'));
@@ -107,6 +107,6 @@ test('the remark on a node that is down names the nodes that store its hints', (
   assert.deepEqual(absenceRemarks(away, members), [
     'n3 is down. n1 keeps 12 hints for it. n2 keeps 1 hint for it. Next: start n3.',
   ]);
-  assert.match(absenceRemarks({ ...away, silentMs: 3_900_000 }, [])[0] ?? '', /last heard 1h 5m ago/);
+  assert.match(absenceRemarks({ ...away, silentMs: 3_900_000 }, [])[0] ?? '', /last seen 1h 5m ago/);
   assert.match(absenceRemarks({ ...away, silentMs: undefined }, [])[0] ?? '', /^n3 is down\. Next/);
 });

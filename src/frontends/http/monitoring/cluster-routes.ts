@@ -1,8 +1,8 @@
 /**
  * `GET /debug/cluster`: a summary of all members, for the console and for scripts.
  *
- * Each member summarizes itself in `GET /debug/figures`. The node that gets the cluster request fetches that summary from the other
- * members. Table cells and remarks are the same as in `mini-dynamo status`.
+ * Each member reports its own statistics at `GET /debug/figures`. The node that serves `/debug/cluster` fetches them from the other
+ * members. The status values and warnings (`remarks`) have the same wording as in `mini-dynamo status`.
  */
 
 import type * as z from 'zod';
@@ -36,8 +36,8 @@ export interface OtherMembers {
   /** A member's URL for links, such as `http://127.0.0.1:9002`. */
   urlOf(id: NodeId): string | undefined;
   /**
-   * Fetches a member's `/debug/figures` with the client's `Authorization` header: all members have the same users. Resolves to
-   * undefined, or rejects, if the member does not return it.
+   * Fetches a member's `/debug/figures`. The client's `Authorization` header is valid there too, because all members have the same users.
+   * On failure, resolves to undefined or rejects.
    */
   figuresOf(id: NodeId, authorization?: string): Promise<MemberFigures | undefined>;
   /** The command that restarts a member; undefined if unknown. */
@@ -74,7 +74,7 @@ function figuresOf(node: NodeApi, recent: RecentFigures): MemberFigures {
   const load = loadSchema.parse(loadJson(node));
   const floor = floorSchema.parse(floorJson(node.floor()));
   const healing = antiEntropySchema.parse(antiEntropyJson(node.antiEntropy()));
-  // Differences from a replica that is down are expected, and are not reported.
+  // A replica that is down is expected to be out of sync, so it is not reported.
   const down = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [] : [peer.id])));
   const owners = healing.owners.filter((owner) => !down.has(owner.id) && !isWriting(owner));
   const lasting = { ...healing, owners };
@@ -92,14 +92,17 @@ function figuresOf(node: NodeApi, recent: RecentFigures): MemberFigures {
     remarks: [
       ...(health.ok ? [] : [`${id}: ${health.message}`]),
       ...loadRemarks(id, load),
-      // A stalled tombstone GC watermark (`floor`) is not urgent, so only `status` reports it.
+      // A stalled tombstone GC watermark (`floor`) is not urgent, so only `mini-dynamo status` warns about it.
       ...healingRemarks(id, lasting, undefined),
       ...hintRemarks(id, { count: hints.count, last_error: hints.lastError }),
     ],
   };
 }
 
-/** Whether a replica differs only by writes in flight: it was compared recently, without errors or a backlog. */
+/**
+ * Whether any differences from a replica are just writes in flight. That is assumed if it was compared recently, without errors or a
+ * backlog.
+ */
 function isWriting({
   unfinished,
   ahead,
@@ -162,12 +165,12 @@ async function clusterOf(
 
 async function viewOf({ id, up, suspect, silentMs }: PeerStatus, others: OtherMembers): Promise<MemberView> {
   if (!up) return { id, state: 'down', figures: undefined, silentMs };
-  // A member that exits meanwhile sends no reply, or a truncated reply.
+  // If the member exits during the request, its reply is missing or truncated.
   const figures = await others.figuresOf(id).catch(() => undefined);
   return { id, state: figures === undefined ? 'silent' : suspect ? 'slow' : 'up', figures, silentMs };
 }
 
-/** Remarks on how long a member has been down, and which nodes store hints for it. */
+/** Warnings about an unreachable member: how long it has been down, and which nodes store hints for it. */
 export function absenceRemarks(
   { id, state, silentMs }: Omit<MemberView, 'figures'>,
   members: readonly Pick<MemberView, 'id' | 'figures'>[],
@@ -178,9 +181,9 @@ export function absenceRemarks(
     const count = member.figures?.hints[id] ?? 0;
     return count === 0 ? [] : [`${member.id} keeps ${count} ${count === 1 ? 'hint' : 'hints'} for it.`];
   });
-  // In whole minutes, since screen readers read the sentence again whenever it changes.
+  // Round down to whole minutes, because screen readers announce the sentence again whenever it changes.
   const minutes = Math.floor((silentMs ?? 0) / 60_000);
   const since = minutes < 60 ? `${minutes} min` : formatDuration(minutes * 60_000);
-  const away = minutes === 0 ? `${id} is down.` : `${id} is down, last heard ${since} ago.`;
+  const away = minutes === 0 ? `${id} is down.` : `${id} is down, last seen ${since} ago.`;
   return [[away, ...keepers, `Next: start ${id}.`].join(' ')];
 }

@@ -20,9 +20,9 @@ export interface ProcessFigures {
   readonly externalBytes: number;
   /** The longest delay of the event loop in each second. */
   readonly eventLoopDelays: Durations;
-  /** The file system of the data; undefined if it cannot be queried. */
+  /** Size and free space of the file system that holds the data directory; undefined if it cannot be queried. */
   readonly disk: { readonly sizeBytes: number; readonly freeBytes: number } | undefined;
-  /** Open connections, those of peers included. */
+  /** Open connections, including peer connections. */
   readonly connections: number;
   /** When the last cluster-wide backup that included this node finished. */
   readonly lastBackupWallMs?: number | undefined;
@@ -30,13 +30,13 @@ export interface ProcessFigures {
 
 export interface MetricsSources {
   readonly node: NodeApi;
-  /** Counters of the parts outside the node, such as its transport. */
+  /** Counters of components outside the node object, such as the transport. */
   readonly partsCounters: Readonly<Record<string, number>>;
-  /** Wall time from which peers refuse this node's certificate; undefined without one. */
+  /** When this node's peer certificate or its CA expires (wall-clock ms); undefined without TLS. */
   readonly certificateExpiresMs: number | undefined;
-  /** Wall time from which clients refuse the certificate that they are shown; undefined without one. */
+  /** When the certificate presented to clients, or its CA, expires (wall-clock ms); undefined without TLS. */
   readonly clientCertificateExpiresMs: number | undefined;
-  /** Undefined if the process is not measured. */
+  /** Process statistics; undefined if they are not collected. */
   readonly process: ProcessFigures | undefined;
 }
 
@@ -46,9 +46,9 @@ export type Sample = readonly [labels: Readonly<Record<string, string>>, value: 
 export interface Metric {
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
-  /** One sentence. */
+  /** The text of the `# HELP` line. */
   readonly help: string;
-  /** A single value has no labels; undefined leaves the metric out. */
+  /** Returns the metric's samples, or a single value without labels, or undefined to omit the metric. */
   readonly read: (sources: MetricsSources) => readonly Sample[] | number | Durations | undefined;
 }
 
@@ -58,7 +58,7 @@ const load: readonly Metric[] = [
   {
     name: 'mini_dynamo_request_duration_seconds',
     type: 'histogram',
-    help: 'Latency of client requests by operation (read, write, change) and outcome. Samples about 1 in 7 reads and writes, and all atomic updates.',
+    help: 'Latency of client requests by outcome and operation (read, write, or change for atomic updates). Samples about 1 in 7 reads and writes, and all atomic updates.',
     read: ({ node }) =>
       Object.entries(node.durations).flatMap(([operation, outcomes]) =>
         Object.entries(outcomes).map(([outcome, durations]) => [{ operation, outcome }, durations] as const),
@@ -67,7 +67,7 @@ const load: readonly Metric[] = [
   {
     name: 'mini_dynamo_quorum_misses_total',
     type: 'counter',
-    help: 'Client requests, by operation, that too few replicas answered in time.',
+    help: 'Client requests that did not reach their quorum in time, by operation.',
     read: (sources) => [
       [{ operation: 'read' }, counted(sources, 'gets.unavailable')],
       [{ operation: 'write' }, counted(sources, 'puts.unknown')],
@@ -107,19 +107,19 @@ const load: readonly Metric[] = [
   {
     name: 'mini_dynamo_admission_latency_seconds',
     type: 'gauge',
-    help: 'Average latency of client requests in the latest window.',
+    help: 'Average latency of client requests in the latest admission control window.',
     read: ({ node }) => seconds(node.admission().averageMs),
   },
   {
     name: 'mini_dynamo_connections',
     type: 'gauge',
-    help: 'Open connections, those of peers included.',
+    help: 'Open connections, including peer connections.',
     read: ({ process }) => process?.connections,
   },
   {
     name: 'mini_dynamo_connections_dropped_total',
     type: 'counter',
-    help: 'Connections closed at once because the node had too many.',
+    help: 'Connections rejected because the node was at its connection limit.',
     read: (sources) => counted(sources, 'connections.dropped'),
   },
 ];
@@ -128,13 +128,13 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_healthy',
     type: 'gauge',
-    help: '1 if /health answers "ok", else 0.',
+    help: '1 if /health returns "ok", else 0.',
     read: ({ node }) => Number(node.health().ok),
   },
   {
     name: 'mini_dynamo_ready',
     type: 'gauge',
-    help: '1 if a read or write, by operation, would find its quorum for any key, else 0.',
+    help: '1 if a quorum is available for every key, else 0; by operation (read or write).',
     read: ({ node }) => {
       const { read, write } = node.readiness();
       return [
@@ -146,7 +146,7 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_members',
     type: 'gauge',
-    help: 'Members of the cluster, this node included.',
+    help: 'Members of the cluster, including this node.',
     read: ({ node }) => node.peers().length + 1,
   },
   {
@@ -158,7 +158,7 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_hints',
     type: 'gauge',
-    help: 'Hints that this node keeps, by target; absent for a target without any.',
+    help: 'Hints stored on this node, by target node; targets with no hints are omitted.',
     read: ({ node }) => node.hints().targets.map(({ target, count }) => [{ target }, count]),
   },
   {
@@ -191,44 +191,44 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_floor_lag_seconds',
     type: 'gauge',
-    help: 'Age of the oldest tombstone floor among the partitions. A partition without a floor counts from the start of the node.',
+    help: "Age of the oldest tombstone GC watermark (floor) of any partition. For a partition with no floor yet, the node's uptime is used.",
     read: floorLag,
   },
   {
     name: 'mini_dynamo_messages_published_total',
     type: 'counter',
-    help: 'Messages that clients of this node published.',
+    help: 'Pub/sub messages published by clients of this node.',
     read: (sources) => counted(sources, 'messages.published'),
   },
   {
     name: 'mini_dynamo_messages_delivered_total',
     type: 'counter',
-    help: 'Deliveries of messages to subscribers at this node.',
+    help: 'Pub/sub messages delivered to subscribers on this node.',
     read: (sources) => counted(sources, 'messages.delivered'),
   },
   {
     name: 'mini_dynamo_subscribers_cut_off_total',
     type: 'counter',
-    help: 'Subscribers that were disconnected because they did not read.',
+    help: 'Subscribers disconnected for not reading their messages fast enough.',
     read: (sources) =>
       counted(sources, 'redis.disconnected.messages_not_read', 'http.disconnected.messages_not_read'),
   },
   {
     name: 'mini_dynamo_key_queue_timeouts_total',
     type: 'counter',
-    help: 'Requests that timed out behind other updates of the same key or key group.',
+    help: 'Requests that timed out while queued behind other updates of the same key or key group.',
     read: (sources) => counted(sources, 'key-queue.timeouts'),
   },
   {
     name: 'mini_dynamo_agreement_rounds_total',
     type: 'counter',
-    help: 'Consensus rounds of this node that needed a prepare phase.',
+    help: 'Paxos rounds coordinated by this node that needed a prepare phase.',
     read: (sources) => counted(sources, 'agreement.rounds'),
   },
   {
     name: 'mini_dynamo_agreement_claims_refused_total',
     type: 'counter',
-    help: 'Consensus rounds that failed because too few replicas promised in time.',
+    help: 'Paxos rounds that failed because too few replicas replied with a promise in time.',
     read: (sources) => counted(sources, 'agreement.claims-refused'),
   },
   {
@@ -240,7 +240,7 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_client_certificate_expires_timestamp_seconds',
     type: 'gauge',
-    help: "When this node's certificate for clients or its CA expires; absent without TLS.",
+    help: 'When the certificate presented to clients, or its CA, expires; absent without TLS.',
     read: ({ clientCertificateExpiresMs }) => seconds(clientCertificateExpiresMs),
   },
 ];
@@ -249,7 +249,7 @@ const regions: readonly Metric[] = [
   {
     name: 'mini_dynamo_region_reached',
     type: 'gauge',
-    help: '1 while this node exchanges records with the other region, else 0; absent without another region.',
+    help: '1 if replication with the other region is working, else 0; absent in a single-region cluster.',
     read: ({ node }) =>
       node.members.regions
         .status()
@@ -258,7 +258,7 @@ const regions: readonly Metric[] = [
   {
     name: 'mini_dynamo_region_behind_seconds',
     type: 'gauge',
-    help: 'Upper bound of the replication lag of each region; +Inf during its initial sync.',
+    help: 'Upper bound on the replication lag of each region; +Inf during its initial sync.',
     read: ({ node }) => lagsOf(node).map(([region, { ms }]) => [{ region }, ms / 1_000]),
   },
   {
@@ -279,25 +279,25 @@ const machine: readonly Metric[] = [
   {
     name: 'mini_dynamo_data_bytes',
     type: 'gauge',
-    help: 'Disk space that log and snapshot of this node use.',
+    help: "Disk space used by this node's log and snapshot.",
     read: ({ node }) => node.storage().logBytes + node.storage().snapshotBytes,
   },
   {
     name: 'mini_dynamo_last_backup_timestamp_seconds',
     type: 'gauge',
-    help: 'When the last backup of the whole cluster was finished; 0 if this node was in none.',
+    help: 'When the last cluster-wide backup finished; 0 if no backup has included this node.',
     read: ({ process }) => process && seconds(process.lastBackupWallMs ?? 0),
   },
   {
     name: 'mini_dynamo_cache_limit_bytes',
     type: 'gauge',
-    help: 'Size limit for the keys and values of each cache, by key prefix; the same at all nodes.',
+    help: 'Size limit for the keys and values of each cache, by key prefix; all nodes report the same value.',
     read: ({ node }) => cachesIn(node).map(({ prefix, bytes }) => [{ prefix }, bytes]),
   },
   {
     name: 'mini_dynamo_cache_used_bytes',
     type: 'gauge',
-    help: 'Cluster-wide size of each cache, counting each key once; the same at all nodes.',
+    help: 'Cluster-wide size of each cache, counting each key once; all nodes report the same value.',
     read: ({ node }) =>
       cachesIn(node).flatMap(({ prefix, usedBytes }) =>
         usedBytes === undefined ? [] : [[{ prefix }, usedBytes] as const],
@@ -306,19 +306,19 @@ const machine: readonly Metric[] = [
   {
     name: 'mini_dynamo_evicted_keys_total',
     type: 'counter',
-    help: 'Keys evicted from caches; each is counted at one node.',
+    help: 'Keys evicted from caches; each eviction is counted on only one node.',
     read: ({ node }) => node.caches?.status().ownGoneKeys ?? 0,
   },
   {
     name: 'mini_dynamo_disk_free_bytes',
     type: 'gauge',
-    help: 'Free space on the file system of the data.',
+    help: 'Free space on the file system that holds the data directory.',
     read: ({ process }) => process?.disk?.freeBytes,
   },
   {
     name: 'mini_dynamo_disk_size_bytes',
     type: 'gauge',
-    help: 'Size of the file system of the data.',
+    help: 'Size of the file system that holds the data directory.',
     read: ({ process }) => process?.disk?.sizeBytes,
   },
   {
@@ -330,7 +330,7 @@ const machine: readonly Metric[] = [
   {
     name: 'mini_dynamo_build_info',
     type: 'gauge',
-    help: 'Always 1; its labels are the version of the store and of Node.js.',
+    help: 'Always 1; the labels give the mini-dynamo and Node.js versions.',
     read: ({ process }) =>
       process === undefined
         ? undefined
@@ -339,7 +339,7 @@ const machine: readonly Metric[] = [
   {
     name: 'process_resident_memory_bytes',
     type: 'gauge',
-    help: 'Memory that the process uses.',
+    help: 'Resident memory size of the process.',
     read: ({ process }) => process?.residentBytes,
   },
   {
@@ -371,7 +371,7 @@ const machine: readonly Metric[] = [
 const events: Metric = {
   name: 'mini_dynamo_events_total',
   type: 'counter',
-  help: 'Internal events since the start, by name; an event appears after its first occurrence.',
+  help: 'Internal events since startup, by name; an event appears after its first occurrence.',
   read: ({ node, partsCounters }) =>
     Object.entries({ ...partsCounters, ...node.counters() })
       .sort(([left], [right]) => (left < right ? -1 : 1))
@@ -380,7 +380,7 @@ const events: Metric = {
 
 export const metrics: readonly Metric[] = [...load, ...replication, ...regions, ...machine, events];
 
-/** The replication lag of each region, as far as its nodes have reported it. */
+/** The replication lag of each region for which a lag has been reported. */
 function lagsOf({ members }: NodeApi): readonly (readonly [region: string, lag: RegionLag])[] {
   const { here = '' } = members.regions.regions ?? {};
   return members.regions

@@ -1,4 +1,4 @@
-/** Formats failed and slow requests: as JSON for `GET /debug/requests`, and as remarks for `mini-dynamo status`. */
+/** Formats failed and slow requests: as JSON for `GET /debug/requests`, and as warnings for `mini-dynamo status`. */
 
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { User } from '../../access/users.ts';
@@ -61,15 +61,15 @@ function requestJson(
 const outcomeTexts: Readonly<Record<Failure['outcome'], string>> = {
   'not-read': 'Not read',
   'not-applied': 'Not applied',
-  unknown: 'Unknown: read the key',
-  failed: 'Failed: its other commands may have been applied',
+  unknown: 'Unknown: read the key to check',
+  failed: 'Failed: other commands in the request may have been applied',
 };
 
 function outcomeText(failure: Failure | undefined): string {
   if (failure === undefined) return 'Done';
   const { outcome, acknowledged = 0, required } = failure;
   if (outcome !== 'unknown' || acknowledged === 0) return outcomeTexts[outcome];
-  return `Unknown. Stored, on ${acknowledged} ${acknowledged === 1 ? 'node' : 'nodes'} instead of ${required}`;
+  return `Unknown: stored on ${acknowledged} ${acknowledged === 1 ? 'node' : 'nodes'} instead of ${required}`;
 }
 
 /** Formats an argument as a user would type it. */
@@ -89,7 +89,7 @@ export function joinedRequests(pages: readonly RequestsPage[]): RequestsPage {
   };
 }
 
-/** Remarks on a node's recent failed and slow requests, for `status`. */
+/** Warnings about a node's recent failed and slow requests, for `mini-dynamo status`. */
 export function requestRemarks(node: string, page: RequestsPage | undefined): readonly string[] {
   if (page === undefined) return [];
   const { failed_last_minute: count, failed, slow } = page;

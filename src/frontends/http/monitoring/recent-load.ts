@@ -1,12 +1,12 @@
 /**
- * Samples the request rate and average latency of the last minutes, for the console.
+ * Samples the request rate and average latency over the last few minutes, for the web console.
  *
- * The node's other load metrics are cumulative since its start, and do not show what has just happened.
+ * The node's other load metrics are cumulative since startup, so they do not show recent changes.
  */
 
 import type { NodeApi } from '../../../replica/node-api.ts';
 
-/** Five minutes: enough to see a recent change of load. */
+/** The sampling interval. `samplesMax` samples cover five minutes, which is enough to show a recent change in load. */
 export const sampleMs = 5_000;
 export const samplesMax = 60;
 
@@ -19,7 +19,7 @@ const operationCounters = [
   'agreement.rounds',
 ];
 
-/** The number of client requests for keys that the node has served since its start. */
+/** The number of client key requests that the node has served since startup. */
 export function operationsOf(node: Pick<NodeApi, 'counters'>): number {
   const counters = node.counters();
   return operationCounters.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
@@ -33,14 +33,14 @@ interface Totals {
   readonly sumMs: number;
 }
 
-/** Samples, the oldest first. */
+/** The recent samples, oldest first. */
 export interface RecentFigures {
   every_ms: number;
   /** The maximum number of samples. */
   samples_max: number;
   /** Requests per second. */
   requests: number[];
-  /** Milliseconds that a request took on average; null where none was measured. */
+  /** Average request latency in milliseconds; null for an interval in which no request was measured. */
   answer_ms: (number | null)[];
 }
 

@@ -91,13 +91,13 @@ test('a failed request is listed with its client, cause and outcome, for users w
         entry['cause'],
       ]),
     [
-      ['shop', 'SET stock/1 5', 'stock/1', 'UNKNOWN', 'Unknown: read the key', 'n2 is down'],
+      ['shop', 'SET stock/1 5', 'stock/1', 'UNKNOWN', 'Unknown: read the key to check', 'n2 is down'],
       [
         'alice',
         'PUT cart/1?w=2',
         'cart/1',
         'QUORUM_NOT_MET',
-        'Unknown. Stored, on 1 node instead of 2',
+        'Unknown: stored on 1 node instead of 2',
         'n2 is down',
       ],
     ],
@@ -113,7 +113,7 @@ test('a failed request is listed with its client, cause and outcome, for users w
   assert.equal(
     requestRemarks('n1', seen)[0],
     'n1: 1 request failed in the last minute. The latest, from alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 is down). ' +
-      'Unknown. Stored, on 1 node instead of 2.',
+      'Unknown: stored on 1 node instead of 2.',
   );
 });
 

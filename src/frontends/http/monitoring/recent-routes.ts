@@ -1,7 +1,7 @@
 /**
  * Troubleshooting routes: recent failed and slow requests, and recent activity on one key.
  *
- * Clients may use any node, so each route collects the data of all nodes. `of=node` limits it to this node.
+ * Clients may use any node, so each route collects data from all nodes. With `?of=node`, it returns only this node's data.
  */
 
 import type * as z from 'zod';
@@ -117,7 +117,7 @@ function keyOfQuery({
   key_base64: encoded,
 }: Partial<Record<'key' | 'key_base64', Uint8Array>>): Uint8Array {
   if ((key === undefined) === (encoded === undefined))
-    throw badRequest('name the key as key or as key_base64');
+    throw badRequest('specify exactly one of the query parameters "key" and "key_base64"');
   const bytes =
     key ??
     decodeBase64(
@@ -133,11 +133,11 @@ function keyOfQuery({
 function isOfNode(of: Uint8Array | undefined): boolean {
   if (of === undefined) return false;
   if (Buffer.from(of).toString() !== 'node')
-    throw badRequest('query parameter "of" can only be node; omit it for all nodes');
+    throw badRequest('query parameter "of" must be "node"; omit it to query all nodes');
   return true;
 }
 
-/** Decodes query fields as text. They are truncated, since they are kept in memory for a while. */
+/** Decodes query parameters as text. Truncates them, because the activity tracker keeps them in memory. */
 function textsOf<Name extends string>(
   fields: Partial<Readonly<Record<Name, Uint8Array>>>,
 ): Partial<Record<Name, string>> {

@@ -23,37 +23,37 @@ import { json, route, type Answer, type Route } from '../route.ts';
 import { shapeOf } from '../../values/value-shape.ts';
 import { whyJson } from './why-json.ts';
 
-/** The places where this node keeps its data, for `/debug/persist` and `/debug/hints`. */
+/** The paths of this node's data files, for `/debug/persist` and `/debug/hints`. */
 export interface PersistencePaths {
   readonly log: string;
   readonly snapshot: string;
   readonly hints: string;
 }
 
-/** The encryption between this node and its peers, for `/debug/peers`. */
+/** The TLS status of peer connections, for `/debug/peers`. */
 export interface PeerTlsStatus {
   readonly mode: 'required' | 'optional';
-  /** Wall time from which peers refuse this node's certificate. */
+  /** When this node's peer certificate or its CA expires (wall-clock ms). */
   readonly certificateExpiresMs: number;
   readonly isEncrypted: (peer: NodeId) => boolean;
 }
 
-/** The encryption between this node and clients. */
+/** The TLS status of client connections. */
 export interface ClientTlsStatus {
-  /** Wall time from which clients refuse the certificate that they are shown. */
+  /** When the certificate presented to clients, or its CA, expires (wall-clock ms). */
   readonly certificateExpiresMs: number;
 }
 
 export interface StatusOptions {
   readonly node: NodeApi;
   readonly paths: PersistencePaths;
-  /** Undefined when peers connect without TLS. */
+  /** Returns the TLS status of peer connections; undefined if they do not use TLS. */
   readonly peerTls: (() => PeerTlsStatus) | undefined;
-  /** Undefined when clients connect without TLS. */
+  /** The TLS status of client connections; undefined if they do not use TLS. */
   readonly clientTls: ClientTlsStatus | undefined;
-  /** Counters of the parts outside the node, such as its transport. */
+  /** Counters of components outside the node object, such as the transport. */
   readonly partsCounters: () => Readonly<Record<string, number>>;
-  /** Undefined if the process is not measured. */
+  /** Returns process statistics; undefined if they are not collected. */
   readonly processFigures: (() => Promise<ProcessFigures>) | undefined;
 }
 
@@ -94,7 +94,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     ),
     route('GET /debug/why', 'admin', async ({ query }) => {
       const key = keyOfQuery(query);
-      if (key === undefined) throw new StoreError('MISSING_KEY', 'missing key: /debug/why?key=…');
+      if (key === undefined) throw new StoreError('MISSING_KEY', 'missing key; use /debug/why?key=…');
       const group = node.groupOf(key);
       const [trace, read] = await Promise.all([node.operator.why(group ?? key), node.get({ key })]);
       const shape = read.kind === 'found' ? shapeOf(read.version, node.pagesOf(read)) : undefined;
@@ -112,7 +112,7 @@ function healthAnswer(node: NodeApi, accept: string | undefined): Answer {
   return { status, body: health.ok ? 'ok' : `${health.code}: ${health.message}\n` };
 }
 
-/** The numbers of client requests that are running, waiting, allowed and refused. */
+/** Admission control statistics: the concurrency limit, latency, and how many client requests are in flight, queued or refused. */
 export function loadJson(node: NodeApi): Record<string, unknown> {
   const { limit, inFlight, queued, oldestMs, averageMs, usualMs, targetMs } = node.admission();
   const counters = node.counters();
@@ -159,7 +159,7 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
   return {
     kv_snapshot: paths.snapshot,
     kv_wal: paths.log,
-    // Snapshots follow the growth of the log, not a timer, so the interval is always 0.
+    // Snapshots are triggered by log growth, not by a timer, so the interval is always 0.
     snapshot_tick: 0,
     wal_bytes: status.logBytes,
     wal_ops: status.logEntries,
@@ -242,23 +242,23 @@ function peersJson(
   };
 }
 
-/** The key of `?key=` or `?key_base64=`, read from the raw query because keys need not be text. */
+/** Parses the key from `?key=` or `?key_base64=`. Uses the raw query, because keys need not be valid text. */
 function keyOfQuery(query: string): Uint8Array | undefined {
   if (query === '') return undefined;
   const equals = query.indexOf('=');
   const name = query.slice(0, Math.max(equals, 0));
   const text = query.slice(equals + 1);
-  // Forms and most libraries encode a space as a plus, but in base64 a plus is a digit.
+  // HTML forms and most libraries encode a space as `+`, but in base64 `+` is a literal character.
   const value = percentDecode(name === 'key' ? text.replaceAll('+', ' ') : text);
   if ((name !== 'key' && name !== 'key_base64') || query.includes('&')) {
-    throw badRequest('give exactly one query parameter: key or key_base64');
+    throw badRequest('specify exactly one query parameter: "key" or "key_base64"');
   }
   const key = name === 'key' ? value : decodeBase64(Buffer.from(value).toString('latin1'), 'key_base64');
   if (key.length === 0) throw new StoreError('MISSING_KEY', 'missing key');
   return checkKeyLength(key);
 }
 
-/** Milliseconds with three decimals. */
+/** Rounds milliseconds to three decimal places. */
 function rounded(ms: number | undefined): number | null {
   return ms === undefined ? null : Number(ms.toFixed(3));
 }

@@ -62,7 +62,7 @@ test('a node that lost data has a remark with the number of partitions for which
   const evidence = { complete: false, cause: 'rolled-back', incomplete_partitions: 12 };
   assert.equal(vouchesCell({ ...well, evidence }), 'no (rolled-back)');
   assert.deepEqual(healingRemarks('n1', { ...well, evidence }, undefined), [
-    'n1: does not vouch yet for 12 partitions (rolled-back)',
+    'n1: may be missing acknowledged writes in 12 partitions until repair completes (rolled-back)',
   ]);
 });
 
@@ -88,10 +88,10 @@ test('unreadable keys, and records that wait for their owners, have a remark', (
     unreadable: { count: 3, keys: [{ key: 'cart/1', reason: 'no other owner has it intact' }] },
   };
   assert.deepEqual(healingRemarks('n1', page, floor), [
-    'n1: 2 records and 1 hints wait for the nodes that own them now: ' +
+    'n1: 2 records and 1 hints are waiting to be handed off to their new owners: ' +
       'an owner of partition 5 is down (n2, n3)',
     'n1: 3 keys cannot be read, such as "cart/1": no other owner has it intact. ' +
-      'Write or delete keys that stay unreadable; /debug/ae has the list',
+      'Overwrite or delete any keys that stay unreadable; /debug/ae lists them',
   ]);
 });
 
@@ -126,12 +126,12 @@ test('a certificate that expires within three weeks, or has expired, has a remar
   assert.deepEqual(certificateRemarks('n1', peersPage(null, false), 0), []);
   assert.deepEqual(certificateRemarks('n1', peersPage(expiring(22 * dayMs), true), 0), []);
   assert.deepEqual(certificateRemarks('n1', peersPage(expiring(5 * dayMs), true), 0), [
-    'n1: its certificate for peers, or its CA, expires in 5d 0h: replace the files',
+    'n1: its certificate for peers, or its CA, expires in 5d 0h: replace the certificate files',
   ]);
   const both = { ...peersPage(expiring(dayMs), true), client_tls: { certificate_expires_ms: 2 * dayMs } };
   assert.deepEqual(certificateRemarks('n1', both, dayMs), [
-    'n1: its certificate for peers, or its CA, has expired: they refuse new connections',
-    'n1: its certificate for clients, or its CA, expires in 1d 0h: replace the files',
+    'n1: its certificate for peers, or its CA, has expired, so peers refuse new connections',
+    'n1: its certificate for clients, or its CA, expires in 1d 0h: replace the certificate files',
   ]);
 });
 
@@ -141,7 +141,7 @@ test('a node has a remark only while requests wait', () => {
   assert.deepEqual(loadRemarks('n1', undefined), []);
   assert.deepEqual(loadRemarks('n1', load), []);
   assert.deepEqual(loadRemarks('n1', { ...load, queued: 30, oldest_ms: 81.6 }), [
-    'n1: 30 requests are queued, the oldest for 82 ms; 120 may be in flight at once, ' +
-      'and 7 were refused since the start',
+    'n1: 30 requests are queued, the oldest for 82 ms; the concurrency limit is 120, ' +
+      'and 7 requests have been refused since startup',
   ]);
 });

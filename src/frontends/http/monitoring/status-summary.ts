@@ -1,6 +1,6 @@
 /**
- * Builds the table cells and remarks of `mini-dynamo status` from a node's debug routes: repair, tombstone floor (the GC watermark for
- * tombstones), peers and load.
+ * Builds the table cells and warnings (`remarks`) of `mini-dynamo status` from a node's debug routes. They cover anti-entropy, the
+ * tombstone floor (the GC watermark for tombstones), peers and load.
  */
 
 import * as z from 'zod';
@@ -44,7 +44,7 @@ export const hintsSchema = z.object({ count: z.number(), last_error: z.string() 
 
 export const nothing = '-';
 
-/** `yes`, or `no` with the number of replicas that differ from this node or may differ. */
+/** Whether the node is in sync: `yes`, or `no` with the number of replicas that are not known to match it. */
 export function equalCell(page: AntiEntropyPage | undefined): string {
   if (page === undefined) return nothing;
   const different = page.owners.filter(({ level }) => !level).length;
@@ -58,19 +58,19 @@ export function floorCell(page: FloorPage | undefined, nowWallMs: number): strin
   return oldest === 0 ? 'none' : formatDuration(nowWallMs - oldest);
 }
 
-/** `yes` if this node has lost no acknowledged write in any of its partitions (it "vouches" for them), else `no` with the reason. */
+/** Whether the node is authoritative, meaning that it has lost no acknowledged write in any partition: `yes`, or `no` with the reason. */
 export function vouchesCell(page: AntiEntropyPage | undefined): string {
   if (page === undefined) return nothing;
   return page.evidence.complete ? 'yes' : `no (${page.evidence.cause ?? 'unknown'})`;
 }
 
-/** A remark if hints cannot be delivered although their target is up. */
+/** Warns if hints cannot be delivered although their target is up. */
 export function hintRemarks(name: string, page: z.infer<typeof hintsSchema> | undefined): readonly string[] {
   if (page === undefined || page.count === 0 || page.last_error === '') return [];
   return [`${name}: ${page.last_error}`];
 }
 
-/** A remark for each problem with repair or the tombstone floor. */
+/** Warns about each problem with anti-entropy or the tombstone floor. */
 export function healingRemarks(
   name: string,
   ae: AntiEntropyPage | undefined,
@@ -80,7 +80,9 @@ export function healingRemarks(
   if (ae !== undefined && !ae.evidence.complete) {
     const { incomplete_partitions: count } = ae.evidence;
     const cause = ae.evidence.cause ?? 'unknown';
-    remarks.push(`${name}: does not vouch yet for ${partitionsText(count)} (${cause})`);
+    remarks.push(
+      `${name}: may be missing acknowledged writes in ${partitionsText(count)} until repair completes (${cause})`,
+    );
   }
   for (const owner of ae?.owners ?? []) {
     if (owner.level) continue;
@@ -100,7 +102,9 @@ export function healingRemarks(
   const { foreign, unreadable } = ae ?? {};
   if (foreign !== undefined && foreign.last_error !== '' && foreign.records + foreign.hints > 0) {
     const waiting = `${foreign.records} records and ${foreign.hints} hints`;
-    remarks.push(`${name}: ${waiting} wait for the nodes that own them now: ${foreign.last_error}`);
+    remarks.push(
+      `${name}: ${waiting} are waiting to be handed off to their new owners: ${foreign.last_error}`,
+    );
   }
   if (unreadable !== undefined && unreadable.count > 0) {
     const [first] = unreadable.keys;
@@ -108,7 +112,7 @@ export function healingRemarks(
     const count = unreadable.count === 1 ? '1 key' : `${unreadable.count} keys`;
     remarks.push(
       `${name}: ${count} cannot be read${example}: ${first?.reason ?? 'unknown'}. ` +
-        'Write or delete keys that stay unreadable; /debug/ae has the list',
+        'Overwrite or delete any keys that stay unreadable; /debug/ae lists them',
     );
   }
   const reasons = new Map<string, number>();
@@ -129,10 +133,10 @@ export const peersSchema = z.object({
 });
 export type PeersPage = z.infer<typeof peersSchema>;
 
-/** Enough time to create new certificates and copy them to all nodes. */
+/** How long before a certificate expires the warning starts. It leaves time to create new certificates and copy them to all nodes. */
 const renewBeforeMs = 21 * 86_400_000;
 
-/** `TLS` or `plain`; if some peers connect without TLS, also their number. */
+/** Peer encryption: `TLS` or `plain`. If TLS is on but some peers connect without it, also shows how many. */
 export function peersCell(page: PeersPage | undefined): string {
   if (page === undefined || page.peers.length === 0) return nothing;
   const up = page.peers.filter((peer) => peer.up);
@@ -141,7 +145,7 @@ export function peersCell(page: PeersPage | undefined): string {
   return plain === 0 ? 'TLS' : `TLS (${plain} plain)`;
 }
 
-/** A remark for each certificate, peer or client, that expires soon. */
+/** Warns about each peer or client certificate that has expired or expires soon. */
 export function certificateRemarks(
   name: string,
   page: PeersPage | undefined,
@@ -155,8 +159,8 @@ export function certificateRemarks(
     const leftMs = expiresMs - nowMs;
     if (leftMs > renewBeforeMs) return [];
     const certificate = `${name}: its certificate for ${readers}, or its CA,`;
-    if (leftMs <= 0) return [`${certificate} has expired: they refuse new connections`];
-    return [`${certificate} expires in ${formatDuration(leftMs)}: replace the files`];
+    if (leftMs <= 0) return [`${certificate} has expired, so ${readers} refuse new connections`];
+    return [`${certificate} expires in ${formatDuration(leftMs)}: replace the certificate files`];
   });
 }
 
@@ -169,13 +173,13 @@ export const loadSchema = z.object({
 });
 export type LoadPage = z.infer<typeof loadSchema>;
 
-/** A remark if requests are queued for admission. */
+/** Warns if requests are queued for admission. */
 export function loadRemarks(name: string, page: LoadPage | undefined): readonly string[] {
   if (page === undefined || page.queued === 0) return [];
   const refused = page.refused_late + page.refused_full;
   return [
     `${name}: ${page.queued} requests are queued, the oldest for ${Math.round(page.oldest_ms)} ms` +
-      `; ${page.limit} may be in flight at once, and ${refused} were refused since the start`,
+      `; the concurrency limit is ${page.limit}, and ${refused} requests have been refused since startup`,
   ];
 }
 

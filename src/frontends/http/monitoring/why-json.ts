@@ -1,6 +1,4 @@
-/**
- * `/debug/why`: every member's copy of one key, the pending hints, and the path by which each copy arrived.
- */
+/** `/debug/why`: every member's copy of one key, the pending hints, and how each copy arrived (such as by a write or by read repair). */
 
 import type { KeyTrace, TracedNode } from '../../../replica/operator/key-trace.ts';
 import type { TracedCopy } from '../../../protocol/key-trace-messages.ts';
@@ -12,7 +10,9 @@ import { digestJsonOf } from '../admin/inspection-json.ts';
 import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
 import { cameOf, verdictOf, type WhyFields } from './why-sentences.ts';
 
-/** The keys of a key group are stored together in one record. For such a key, the trace describes that record. */
+/**
+ * Builds the response. All keys of a key group are stored in one record, so for a key in a group, the trace describes the group's record.
+ */
 export function whyJson(
   key: Uint8Array,
   trace: KeyTrace,
@@ -41,13 +41,13 @@ export function whyJson(
   return { ...page, verdict: verdictOf(page) };
 }
 
-/** The version and time that copies are compared with. */
+/** The newest version and the current time, used to mark each copy as stale or expired. */
 interface Now {
   readonly newest: VersionDigest | undefined;
   readonly nowWallMs: number;
 }
 
-/** A version as JSON, with `expired` if it has an expiry. */
+/** Formats a version as JSON. Adds the `expired` field if the version has an expiry time. */
 function versionJson(digest: VersionDigest, nowWallMs: number): Record<string, unknown> {
   const { expiresAtMs, tombstone } = digest;
   const expiry = expiresAtMs === 0 || tombstone ? {} : { expired: readsAsDeleted(digest, nowWallMs) };
@@ -73,7 +73,7 @@ function copyJson(
   { digest, valueBytes, arrival, siblings = [] }: Partial<TracedCopy> & Omit<TracedCopy, 'siblings'>,
   { newest, nowWallMs }: Now,
 ): Record<string, unknown> & { readonly newest: boolean } {
-  // Null when the copy was on disk before the node started, or arrived too long ago to be remembered.
+  // Null if the copy was already on disk at startup, or if its arrival has been dropped from the node's recent history.
   const arrived =
     arrival === undefined
       ? null

@@ -3,15 +3,15 @@
 import { formatDuration } from '../../../core/duration-text.ts';
 
 interface CopyFields {
-  /** Whether it is the newest version. */
+  /** Whether this copy is the newest version. */
   readonly newest: boolean;
-  /** Null if not remembered. */
+  /** How and when the copy arrived; null if the node has no record of its arrival. */
   readonly arrived: { readonly path: string; readonly from: string; readonly ago_ms: number } | null;
 }
 
-/** The fields of the response that the sentences need. */
+/** The fields of the `/debug/why` response that the explanation uses. */
 export interface WhyFields {
-  /** The group of the key, if it is in one. */
+  /** The name of the key group that contains the key, if any. */
   readonly group?: string | null | undefined;
   readonly level: boolean;
   readonly newest: Readonly<Record<string, unknown>> | null;
@@ -26,7 +26,7 @@ export interface WhyFields {
   readonly hints: readonly {
     readonly target: string;
     readonly newest: boolean;
-    /** Present if the key keeps siblings. Each hint then has a sibling that its target lacks. */
+    /** Present if the key has siblings (concurrent values). Such a hint always holds a sibling that its target lacks. */
     readonly siblings?: readonly object[] | undefined;
   }[];
 }
@@ -58,22 +58,22 @@ function verdictOfCopies({ level, newest, nodes, hints }: WhyFields): string {
       const way = isHinted ? 'a hint is pending' : 'read repair or anti-entropy will update it';
       const isKnown = node.state === 'answered';
       if (isKnown && !isIntact)
-        return `${node.id} ${node.failure === null ? 'holds nothing' : `can't read its copy (${node.failure})`}.`;
+        return `${node.id} ${node.failure === null ? 'has no copy' : `can't read its copy (${node.failure})`}.`;
       if (node.state !== 'answered') {
-        const hint = isHinted ? way : 'no hint is kept for it';
+        const hint = isHinted ? way : 'no hint is stored for it';
         return `${node.id} is ${node.state} (${node.message}); ${hint}.`;
       }
       if (node.failure !== null)
         return `${node.id} can't read its copy (${node.failure}); the other replicas will repair it.`;
-      return `${node.id} holds ${node.copy === null ? 'nothing' : 'an older version'}; ${way}.`;
+      return `${node.id} has ${node.copy === null ? 'no copy' : 'an older version'}; ${way}.`;
     })
     .concat(isIntact ? [] : [remedy])
     .join('\n');
 }
 
-/** Describes how a version came to the node. */
+/** Describes how and when a copy arrived at node `id`. */
 export function cameOf(id: string, { arrived }: Pick<CopyFields, 'arrived'>): string {
-  if (arrived === null) return 'from its disk, or too long ago to be remembered';
+  if (arrived === null) return 'unknown: it arrived before the last restart, or too long ago';
   const { path, from } = arrived;
   const ago = `${formatDuration(arrived.ago_ms)} ago`;
   const isOwn = from === id;

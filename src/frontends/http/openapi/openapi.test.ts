@@ -42,5 +42,5 @@ test('every route is in the document, with its summary, body and response', asyn
   assert.equal(new Set(ids).size, ids.length, 'operations have names of their own');
   const page = await request('GET', '/openapi');
   assert.match(page.headers['content-type'] ?? '', /^text\/html/);
-  assert.match(page.body.toString(), /<code>GET \/keys<\/code> A page of all keys/);
+  assert.match(page.body.toString(), /<code>GET \/keys<\/code> Lists keys one page at a time/);
 });

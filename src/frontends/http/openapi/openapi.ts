@@ -1,7 +1,7 @@
 /**
  * The HTTP API as OpenAPI 3.1: `/openapi.json` for client generators, and `/openapi` as an HTML page.
  *
- * The document is generated from the route table: paths, permissions and bodies. `route-descriptions.ts` adds the summaries, and
+ * Paths, permissions and request bodies are generated from the route table. `route-descriptions.ts` adds the summaries, and
  * `response-table.ts` the response schemas. Only `/kv` is not in the route table.
  */
 
@@ -26,7 +26,7 @@ export function openApiRoutes(
   let made: Promise<OpenApi> | undefined;
   const make = async (): Promise<OpenApi> =>
     openApiOf(routes(), (await processFigures?.())?.version ?? 'unknown');
-  // The document is cached: it needs no authentication, and takes tens of milliseconds to build.
+  // Cache the document, because it takes tens of milliseconds to build and unauthenticated clients can request it.
   const present = (): Promise<OpenApi> => (made ??= make());
   return [
     route('GET /openapi.json', 'none', async () => json(await present())),
@@ -53,7 +53,7 @@ export function openApiOf(routes: readonly Route[], version: string): OpenApi {
   }
   for (const { name, permission, body } of routes) {
     const [method = '', path = ''] = name.split(' ');
-    // The files of the console are for browsers.
+    // The web console's static files are not part of the API.
     if (path.startsWith('/ui')) continue;
     const answer = answers[name];
     const described = { summary: name, ...(answer && { answer }), ...descriptions[name] };
@@ -92,7 +92,7 @@ const errorSchema = z.looseObject({
   answered: z.int().optional(),
   required: z.int().optional(),
   timed_out: z.boolean().optional(),
-  silent: z.array(z.string()).optional().describe('the replicas that did not answer a write'),
+  silent: z.array(z.string()).optional().describe('the replicas that did not respond to the write'),
 });
 
 function operationOf(
@@ -114,7 +114,7 @@ function operationOf(
     ...(permission === 'none' ? { security: [{}] } : {}),
     ...(permission === 'none' || permission === 'user'
       ? {}
-      : { description: `For a user with --${permission}.` }),
+      : { description: `Requires a user with the --${permission} permission.` }),
     parameters: [
       ...names.map((each) => ({ name: each, in: 'path', required: true, schema: { type: 'string' } })),
       ...parametersOf('query', query),
@@ -125,7 +125,10 @@ function operationOf(
   };
 }
 
-/** A generated client uses the first media type of a response, so the type sent without an `Accept` header comes first. */
+/**
+ * Builds the responses of a route. Generated clients use a response's first media type, so the default type (sent if there is no `Accept`
+ * header) is listed first.
+ */
 function responsesOf(path: string, { answer, status = 200, others = {}, isProbe }: Description): object {
   const isForRedis = isRedisPath(path);
   const schema = { $ref: `#/components/schemas/${isForRedis ? 'RedisError' : 'Error'}` };
@@ -157,14 +160,17 @@ function responsesOf(path: string, { answer, status = 200, others = {}, isProbe 
   };
 }
 
-/** Adds the error schema to a health probe's 503 response: a 503 has the probe's usual body, or an error if the request was refused. */
+/**
+ * Adds the error schema to a health probe's 503 response. A 503 has either the probe's usual body or, if the request was refused, an error
+ * body.
+ */
 function withError(types: MediaTypes, error: object): MediaTypes {
   const { 'application/json': own } = types;
   const schema = own === undefined ? error : { anyOf: [own.schema, error] };
   return { ...types, 'application/json': { schema }, 'text/plain': { schema: { type: 'string' } } };
 }
 
-/** `GET /redis/*` is `getRedisWords`. */
+/** Derives the `operationId` from a route name. For example, `GET /redis/*` becomes `getRedisWords`. */
 function nameOf(route: string): string {
   const [method = '', path = ''] = route.replace('*', 'words').split(' ');
   const words = path.split(/\W+/).filter((word) => word !== '');
@@ -199,7 +205,7 @@ function parametersOf(place: 'query' | 'header', schema: z.ZodObject | undefined
   });
 }
 
-/** The JSON Schema of the input form. Checks that JSON Schema cannot express are omitted. */
+/** Converts a Zod schema's input type to JSON Schema. Checks that JSON Schema cannot express are omitted. */
 function jsonSchemaOf(schema: z.ZodType): Record<string, unknown> {
   const { $schema: _, ...type } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' });
   return type;
@@ -216,7 +222,7 @@ function pageOf({ paths }: OpenApi): Answer {
   const style =
     'body{font:16px/1.6 system-ui;max-width:60rem;margin:2rem auto;padding:0 1rem}summary{cursor:pointer}pre{overflow:auto}';
   const head = `<!doctype html><html lang="en"><meta charset="utf-8"><title>HTTP API</title><style>${style}</style>`;
-  const body = `<h1>HTTP API</h1><p>For programs: <a href="openapi.json">openapi.json</a></p>${rows.join('\n')}</html>`;
+  const body = `<h1>HTTP API</h1><p>Machine-readable version: <a href="openapi.json">openapi.json</a></p>${rows.join('\n')}</html>`;
   const policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
   return {
     type: 'text/html; charset=utf-8',

@@ -1,7 +1,7 @@
 /**
  * Schemas of JSON responses. The CLI parses responses with them, and `/openapi.json` publishes them.
  *
- * A field that older releases omit has a default.
+ * Fields that older releases do not send have defaults.
  */
 
 import * as z from 'zod';
@@ -19,7 +19,7 @@ const wishSchema = z
 
 const memberSchema = z.object({
   id: z.string(),
-  /** The id of the node that this worker belongs to, or the member's own id. */
+  /** The id of the member's node. It differs from `id` only if the member is one of the node's workers. */
   node: z.string(),
   clients: z.string(),
   zone: z.string(),
@@ -32,7 +32,10 @@ const memberSchema = z.object({
   heard_by: z.array(z.string()),
   to_fetch: z.number(),
   gains: z.number(),
-  /** Its release, and the highest compatibility level that it supports. Null if unknown, as for nodes that are down. */
+  /**
+   * The member's release (`program`) and the highest compatibility level that it supports (`speaks`). Null if unknown, for example if it is
+   * down.
+   */
   program: z.string().nullable().default(null),
   speaks: z.number().nullable().default(null),
 });
@@ -53,11 +56,14 @@ const settingsFields = {
       groups: z.array(z.string()).default([]),
     })
     .default({ siblings: [], groups: [] }),
-  /** The names of the settings that are stored in the cluster record. */
+  /** The names of the settings that have been set cluster-wide, in the replicated cluster record. */
   settings_agreed: z.array(z.string()).default([]),
   /** Key prefixes that have their own home region. */
   homes: z.array(z.object({ prefix: z.string(), home: z.string(), is_open: z.boolean() })).default([]),
-  /** Key groups (keys stored in one record) that are still migrating: keys that predate the group may still be stored separately. */
+  /**
+   * Key groups whose migration is unfinished. A group's keys share one record, but keys written before the group was created may still be
+   * stored separately.
+   */
   groups_taking_in: z.array(z.string()).default([]),
 };
 export const clusterSettingsSchema = z.object(settingsFields);
@@ -104,14 +110,14 @@ export const levelSchema = z.object({ level: z.number() });
 export const keysSchema = z.object({
   keys: z.array(z.union([z.object({ key: z.string() }), z.object({ key_base64: z.string() })])),
   cursor: z.string().nullable(),
-  /** The user may not read all of these keys. */
+  /** Set if the user's permissions may hide some keys from the listing. */
   partial: z.literal(true).optional(),
 });
 
 /** Whether the cluster can tolerate stopping this node now. */
 export const spareSchema = z.object({
   spare: z.boolean(),
-  /** False if waiting does not help. */
+  /** False if waiting will not make it safe to stop the node. */
   possible: z.boolean(),
   waiting_for: z.array(z.string()),
 });
@@ -135,7 +141,7 @@ const heldSchema = z.looseObject({
 const copySchema = heldSchema.extend({ siblings: z.array(heldSchema).optional() });
 
 export const whySchema = z.looseObject({
-  /** Older releases have no key groups. */
+  /** The key group that contains the key, if any. Older releases omit the field. */
   group: z.string().nullish(),
   token: z.string(),
   partition: z.number(),

@@ -1,7 +1,8 @@
 /**
  * The response schema of each route. `/openapi.json` publishes the schemas, and the CLI parses responses with them.
  *
- * A schema names the fields that programs may rely on; a debug route returns more. A field that older releases omit has a default.
+ * A schema lists the fields that programs may rely on; debug routes return additional fields. Fields that older releases do not send have
+ * defaults.
  */
 
 import * as z from 'zod';
@@ -37,7 +38,7 @@ import {
   peersSchema,
 } from '../monitoring/status-summary.ts';
 
-/** Null until a region has reported the value. */
+/** A replication lag measurement; null until a region has reported it. */
 const figure = z.number().nullable();
 const regionsSchema = z.object({
   here: z.string().nullable(),
@@ -120,9 +121,9 @@ export const answerTable = {
     founding: z.number(),
     cluster_id: z.string().nullable().default(null),
     partitions_per_node: z.record(z.string(), z.number()),
-    /** Removed members that may return, to hand over records that only they have. */
+    /** Removed members that may still return to hand off records that no other node has. */
     removed: z.array(z.string()).default([]),
-    /** The replicas and fallback nodes of the key that the query names. */
+    /** The replicas and fallback nodes of the key given in the query. */
     key: z.object({ owners: z.array(z.string()), fallbacks: z.array(z.string()) }).optional(),
   }),
   'GET /debug/scrub': runningJob,

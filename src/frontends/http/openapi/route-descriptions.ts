@@ -1,4 +1,4 @@
-/** The purpose and query of each route, for `/openapi.json`. docs/reference/http-api.md says more. */
+/** The summary and parameters of each route, for `/openapi.json`. The full reference is docs/reference/http-api.md. */
 
 import * as z from 'zod';
 
@@ -16,23 +16,23 @@ export interface Description {
   readonly status?: number;
   /** Other responses that are not errors, by status. */
   readonly others?: Readonly<Record<number, { readonly description: string; readonly answer?: Content }>>;
-  /** The route returns 503 with the same body as 200. */
+  /** Marks a health probe, whose 503 response has the same format as its 200 response. */
   readonly isProbe?: true;
-  /** A request body that is not JSON. */
+  /** The format of the request body, if it is not JSON. */
   readonly body?: Content;
   readonly isBodyOptional?: true;
 }
 
 const text = z.string().optional();
 const number = z.int().optional();
-/** Generators need a concrete type to read or send bytes. */
+/** The media type of binary bodies. Client generators need a concrete type; a wildcard is not enough. */
 const bytes = 'application/octet-stream';
 const anything = [bytes, '*/*'];
 const events = 'text/event-stream';
 /** A diagnostic response, whose fields may change. */
 const page = z.looseObject({});
 const key = z.object({ key: text, key_base64: text });
-const ofNode = { of: z.literal('node').optional().describe('only data from this node') };
+const ofNode = { of: z.literal('node').optional().describe('return only the data of this node') };
 const result = z.object({ result: z.unknown() });
 const results = z.array(z.union([result, z.object({ error: z.string() })]));
 
@@ -51,35 +51,38 @@ const siblings = z.object({
 });
 
 const ofWrite = {
-  regions: number.describe('2 waits until the write has reached another region'),
-  w: number.describe('replicas that must have the write on disk'),
+  regions: number.describe('set to 2 to wait until the write has reached another region'),
+  w: number.describe('the number of replicas that must store the write durably'),
   mode: z.enum(['strict', 'sloppy']).optional(),
-  timeout: number.describe('milliseconds'),
+  timeout: number.describe('the request timeout in milliseconds'),
 };
 const conditions = z.object({
-  'If-Match': text.describe('only if the key has this version, or with * any value'),
-  'If-None-Match': text.describe('with *, only if the key has no value'),
-  'X-Causal-Context': text.describe('the context or ETag of the version that this write replaces'),
+  'If-Match': text.describe('write only if the key has this ETag; * matches any existing value'),
+  'If-None-Match': text.describe('set to * to write only if the key does not exist'),
+  'X-Causal-Context': text.describe('the causal context or ETag of the version that this write replaces'),
   'X-Retry-Of': text.describe(
     'copied from a reply with an unknown outcome, so that the retry applies at most once',
   ),
-  'X-Counts-Until': text.describe('milliseconds since 1970, after which the write is refused'),
+  'X-Counts-Until': text.describe('a deadline in milliseconds since 1970, after which the write is refused'),
 });
 
 /** The `/kv` paths, which are not in the route table. */
 export const keyPaths: Readonly<Record<string, Readonly<Record<string, Description>>>> = {
   '/kv/{key}': {
     get: {
-      summary: 'The value of a key.',
+      summary: 'Reads the value of a key.',
       query: z.object({
-        r: number.describe('replicas that must answer'),
+        r: number.describe('the number of replicas that must respond'),
         mode: ofWrite.mode,
         timeout: ofWrite.timeout,
-        read: z.enum(['home']).optional().describe('reads from the home region of the key'),
+        read: z
+          .enum(['home'])
+          .optional()
+          .describe('read from the key’s home region, which executes its writes'),
       }),
       headers: z.object({
-        'If-None-Match': text.describe('the ETag of a version: 304 if it is still current'),
-        'If-Match': text.describe('the ETag of a version: 412 if it is not current'),
+        'If-None-Match': text.describe('return 304 if this ETag is still current'),
+        'If-Match': text.describe('return 412 unless this ETag is current'),
         Prefer: text.describe('wait=2 waits up to 2 seconds for a change before it returns 304 or 404'),
         Range: text.describe('items=0- reads a large collection in parts'),
       }),
@@ -87,18 +90,18 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
       others: {
         206: { description: 'A part of a large collection.', answer: anything },
         300: {
-          description: 'The values of a key that keeps siblings.',
+          description: 'The key has several concurrent values (siblings).',
           answer: [siblings, 'multipart/mixed'],
         },
         304: { description: 'The key still has this version.' },
       },
     },
     put: {
-      summary: 'Writes a value, which keeps its Content-Type.',
+      summary: 'Writes a value, and stores its Content-Type with it.',
       query: z.object({
         ...ofWrite,
-        ttl: number.describe('milliseconds until it expires'),
-        expires_at: number.describe('when it expires, in milliseconds since 1970'),
+        ttl: number.describe('time to live in milliseconds'),
+        expires_at: number.describe('when the value expires, in milliseconds since 1970'),
       }),
       headers: conditions,
       body: bytes,
@@ -114,37 +117,41 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
       summary: 'Atomically adds to an integer, and returns the sum.',
       query: z.object({
         add: z.string(),
-        least: text.describe('the minimum: a lower sum is refused with 412'),
+        least: text.describe('the minimum allowed result; a lower result fails with 412'),
         ttl: number,
         timeout: ofWrite.timeout,
       }),
       headers: conditions,
       answer: z.unknown().meta({ type: 'integer', format: 'int64' }),
-      others: { 204: { description: 'The items of a request with Content-Range were appended.' } },
+      others: {
+        204: {
+          description: 'The request had a Content-Range, and its items were appended to the collection.',
+        },
+      },
     },
   },
 };
 
 export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'GET /openapi.json': { summary: 'This document.', answer: page },
-  'GET /openapi': { summary: 'This document as a page.', answer: 'text/html' },
+  'GET /openapi': { summary: 'This document as an HTML page.', answer: 'text/html' },
   'GET /health': {
     summary: 'Whether this node is healthy.',
     answer: ['text/plain', z.looseObject({ ok: z.boolean() })],
     isProbe: true,
   },
   'GET /ready': {
-    summary: 'Whether reads and writes find their quorum through this node now.',
+    summary: 'Whether this node can currently reach read and write quorums.',
     isProbe: true,
   },
   'GET /spare': { summary: 'Whether the cluster can tolerate stopping this node now.', isProbe: true },
   'GET /metrics': { summary: 'Metrics for Prometheus.', answer: 'text/plain' },
   'GET /keys': {
-    summary: 'A page of all keys, in no useful order.',
+    summary: 'Lists keys one page at a time, in no particular order.',
     query: z.object({
       prefix: text,
       limit: number,
-      cursor: text.describe('the cursor of the previous page'),
+      cursor: text.describe('the cursor returned with the previous page'),
     }),
   },
   'POST /keys': {
@@ -153,31 +160,31 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
     status: 204,
   },
   'GET /keys/tree': {
-    summary: 'The keys below a prefix, and its branches.',
+    summary: 'Lists the keys and sub-prefixes under a prefix.',
     query: z.object({
       prefix: text,
-      cursor: text.describe('the cursor of the previous page'),
+      cursor: text.describe('the cursor returned with the previous page'),
       match: text.describe('a pattern such as *cart*'),
       type: z.enum(knownTypes).optional(),
     }),
   },
   'POST /keys/about': { summary: 'The types of keys, and when they expire.' },
   'GET /keys/activity': {
-    summary: 'The recent writers of a key, and its viewers in the console.',
+    summary: 'The recent writers of a key, and the users viewing it in the web console.',
     query: key.extend({
       ...ofNode,
       window: text.describe('distinguishes browser windows of the same user'),
       changed: z.enum(['yes', 'no']).optional().describe('whether this viewer has unsaved changes'),
     }),
   },
-  'POST /keys/watch': { summary: 'Events for keys that change.', answer: events },
+  'POST /keys/watch': { summary: 'Streams an event whenever a watched key changes.', answer: events },
   'POST /keys/turn': {
     summary: 'Takes an advisory lock on keys, and sends an event when it is granted.',
     answer: events,
   },
   'POST /commands': { summary: 'Runs Redis commands.', answer: z.object({ replies: z.array(z.unknown()) }) },
   'GET /commands': { summary: 'The supported Redis commands.' },
-  'GET /ring': { summary: 'The addresses of the replicas of each partition, for clients.' },
+  'GET /ring': { summary: 'The replica addresses of each partition, for client-side routing.' },
   'GET /user': { summary: 'The authenticated user and its permissions.' },
   'POST /messages': {
     summary: 'Publishes a message to a pub/sub channel.',
@@ -190,7 +197,7 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
     query: z.object({ channel: text, pattern: text }),
     answer: events,
   },
-  'POST /redis': { summary: 'Runs a Redis command, as @upstash/redis sends it.', answer: result },
+  'POST /redis': { summary: 'Runs a Redis command, in the format used by @upstash/redis.', answer: result },
   'POST /redis/pipeline': { summary: 'Runs several Redis commands.', answer: results },
   'POST /redis/multi-exec': { summary: 'Runs several Redis commands in one transaction.', answer: results },
   'GET /redis/*': { summary: 'Runs the Redis command in the path.', answer: result },
@@ -207,19 +214,19 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
     answer: result,
   },
   'GET /redis/subscribe/*': {
-    summary: 'The messages of channels, as @upstash/redis reads them.',
+    summary: 'Subscribes to channels, in the format used by @upstash/redis.',
     answer: events,
   },
   'POST /redis/subscribe/*': {
-    summary: 'The messages of channels, as @upstash/redis reads them.',
+    summary: 'Subscribes to channels, in the format used by @upstash/redis.',
     answer: events,
   },
   'GET /redis/psubscribe/*': {
-    summary: 'The messages of channels that match patterns, as @upstash/redis reads them.',
+    summary: 'Subscribes to channel patterns, in the format used by @upstash/redis.',
     answer: events,
   },
   'POST /redis/psubscribe/*': {
-    summary: 'The messages of channels that match patterns, as @upstash/redis reads them.',
+    summary: 'Subscribes to channel patterns, in the format used by @upstash/redis.',
     answer: events,
   },
   'GET /cluster': { summary: 'The members and their status.' },
@@ -234,7 +241,7 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   },
   'POST /cluster/apply': { summary: 'Applies the plan, and starts moving partitions.', status: 202 },
   'POST /cluster/give-up': {
-    summary: 'Gives up lost members, so that the cluster continues without them.',
+    summary: 'Force-removes permanently lost members, even without a majority.',
     status: 202,
   },
   'POST /cluster/cancel': {
@@ -246,9 +253,12 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'GET /cluster/regions': { summary: 'The regions and their replication lag.' },
   'POST /cluster/regions': { summary: 'Links this cluster to another region.', status: 202 },
   'POST /cluster/regions/remove': { summary: 'Removes a region.', status: 202 },
-  'POST /internal/get': { summary: 'This node’s own record of a key.' },
+  'POST /internal/get': { summary: 'This node’s local copy of a key.' },
   'POST /internal/put': { summary: 'Merges a record into this node’s store.', answer: page },
-  'POST /internal/keys': { summary: 'A page of this node’s own keys with their versions.', answer: page },
+  'POST /internal/keys': {
+    summary: 'Lists this node’s local keys and their versions, one page at a time.',
+    answer: page,
+  },
   'GET /debug/why': {
     summary: 'The copy of a key on each node, and how it arrived.',
     query: key,
@@ -257,9 +267,9 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'GET /debug/load': { summary: 'Running and queued requests.' },
   'GET /debug/hints': { summary: 'Hints that this node stores for other nodes.' },
   'GET /debug/ae': { summary: 'Anti-entropy status: differences between replicas.' },
-  'GET /debug/floor': { summary: 'The tombstone floor of each partition.' },
+  'GET /debug/floor': { summary: 'The tombstone GC watermark (floor) of each partition.' },
   'GET /debug/persist': { summary: 'Storage statistics.' },
-  'GET /debug/peers': { summary: 'The other nodes as this one sees them.' },
+  'GET /debug/peers': { summary: 'This node’s view of its peers.' },
   'GET /debug/figures': { summary: 'Statistics of this node for the console.' },
   'GET /debug/cluster': { summary: 'Statistics of all nodes for the console.' },
   'GET /debug/requests': { summary: 'Recent failed and slow requests.', query: z.object(ofNode) },
@@ -274,21 +284,25 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'POST /debug/compact': { summary: 'Starts a compaction, which frees superseded versions.', status: 202 },
   'GET /debug/backup': { summary: 'The progress of a backup copy.' },
   'POST /debug/backup': {
-    summary: 'Copies the store.',
+    summary: 'Starts copying this node’s store for a backup.',
     query: z.object({ moment: text }),
     status: 202,
   },
-  'DELETE /debug/backup': { summary: 'Removes a copy.', query: z.object({ copy: z.string() }), status: 204 },
+  'DELETE /debug/backup': {
+    summary: 'Deletes a backup copy.',
+    query: z.object({ copy: z.string() }),
+    status: 204,
+  },
   'POST /debug/backup/moment': {
-    summary: 'Coordinates a consistent end point for the backup copies of all nodes.',
+    summary: 'Makes the backup copies of all nodes end at the same point in time.',
     query: z.object({ hold_ms: text }),
   },
   'POST /debug/backup/done': {
-    summary: 'Notes that a backup of the whole cluster is finished.',
+    summary: 'Records that a cluster-wide backup has finished.',
     status: 204,
   },
   'GET /debug/backup/file': {
-    summary: 'A chunk of a file of a backup copy.',
+    summary: 'Reads one chunk of a file in a backup copy.',
     query: z.object({ copy: z.string(), path: z.string(), from: z.string() }),
     answer: bytes,
   },
