@@ -1,8 +1,8 @@
 /**
- * Change notifications for watches. All watches of a client share one event stream, because a browser allows only six
- * connections per server and writes need some of them.
+ * Change notifications for watches. All watches of a client share one event stream, because a browser allows only six connections per
+ * server, and some must stay free for writes.
  *
- * Without a stream (during an outage, or with nodes of earlier releases), all watches poll once a second.
+ * If no stream is available (during an outage, or with nodes of earlier releases), all watches poll once a second.
  */
 
 import { readEvents } from './event-stream.ts';
@@ -14,20 +14,20 @@ import { watchRequestsOf, type Watched } from './watch-request.ts';
 
 interface Follower {
   readonly watched: Watched;
-  /** Called with a key that may have changed, which need not be a watched key; undefined means all keys. */
+  /** Called with a key that may have changed, even if this watch does not cover it. Undefined means that any key may have changed. */
   readonly onNews: (key: Key | undefined) => void;
 }
 
-/** An event without a key means that any key may have changed. */
+/** The payload of a change event. An event without a key means that any key may have changed. */
 interface NewsFields {
   readonly key?: string;
   readonly key_base64?: string;
 }
 
-/** Delay before a stream opens, so that watches that start together share it. */
+/** Delay before the stream is opened, so that watches registered at about the same time need only one request. */
 const gatheringMs = 20;
 const lookMs = 1_000;
-/** After these errors, a request with broader prefixes may succeed. */
+/** Error codes after which the watch request is retried with broader prefixes. */
 const refusedCodes =
   /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|OVERLOADED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
@@ -75,7 +75,7 @@ export class ChangedKeys {
         onBegun();
         await readEvents(this.#failover, sent, (data) => this.#tell(JSON.parse(data) as NewsFields), signal);
       } catch (error) {
-        // The watch's next read reports the error.
+        // The error is not reported here: each watch encounters it on its next read.
         onBegun();
         if (error instanceof StoreError && refusedCodes.test(error.code)) refusals++;
       }

@@ -156,7 +156,7 @@ test('a backup is restored to the stopped nodes, but overwrites their data only 
     /already contains data. Add --replace/,
   );
   const { stderr } = await succeed(first, 'restore', folder, '--replace', ...dataDir);
-  assert.equal(stderr.match(/The former data is in /g)?.length, 3);
+  assert.equal(stderr.match(/The previous data was moved to /g)?.length, 3);
   await first.start();
   await first.connected();
   await checkAll(first);

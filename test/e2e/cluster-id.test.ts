@@ -70,7 +70,7 @@ test('a restored cluster gets a new id, and a single restored node adopts that o
     asks(mixed, 'status'),
     asks(mixed, 'backup', join(mixed.folder, 'backup')),
   ]);
-  assert.match(status, new RegExp(`belong to different clusters.*: n1 to ${id}, n2 to ${copyId}`));
+  assert.match(status, new RegExp(`belong to different clusters.*: n1 is in ${id}, n2 is in ${copyId}`));
   assert.match(refused, /^exit code 1: .*belong to different clusters/s);
 });
 

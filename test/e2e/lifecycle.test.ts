@@ -174,7 +174,7 @@ test('a rolling restart that cannot continue gives up with the reason, and stops
   assert.equal(code, 1);
   assert.match(
     stderr,
-    /^Gave up on n1 after 1 s: .*\bn3\b.*\.\nStill to do: .+ restart --rolling n1 --config \S+nodes\.json\b.*$/m,
+    /^Timed out after 1 s waiting to restart n1: .*\bn3\b.*\.\nTo restart the remaining nodes: .+ restart --rolling n1 --config \S+nodes\.json\b.*$/m,
   );
   assert.ok(pid !== undefined && pid === pidAfter);
   assert.match(restarted, /^n3 restarted, pid \d+$/m);

@@ -170,7 +170,7 @@ test('a node joins, one leaves, and a dead one is replaced, while clients go on'
 
   assert.match(
     await succeeds('start', 'n4', '--join'),
-    /^n4 .* started, pid \d+\. It owns nothing yet: .* plan/,
+    /^n4 .* started, pid \d+\. It owns nothing yet\. To plan a rebalance: .* plan/,
   );
   await cluster.lookAgain();
   const joining = await succeeds('plan');
@@ -200,7 +200,7 @@ test('a node joins, one leaves, and a dead one is replaced, while clients go on'
   interrupted.child.kill('SIGINT');
   const { code, stderr } = await interrupted.result;
   assert.equal(code, 1);
-  assert.match(stderr, /^If the change has started, it continues: .* members /m);
+  assert.match(stderr, /^If the change has started, it continues in the background.*: .* members /m);
   assert.ok(await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, { boundMs }));
   await cluster.lookAgain();
   assert.deepEqual(cluster.ids, ['n2', 'n4', 'n5']);

@@ -129,7 +129,10 @@ test('up names the port that is taken, and starts nothing', async () => {
     const dataDir = join(folder, 'data');
     const place = ['--config', config, '--data-dir', dataDir];
     const restarted = await runCommand(['restart', 'n2', '--rolling', ...place]);
-    assert.match(restarted.stderr, new RegExp(`Still to do: .* restart --rolling n2 ${place.join(' ')}\n$`));
+    assert.match(
+      restarted.stderr,
+      new RegExp(`remaining nodes: .* restart --rolling n2 ${place.join(' ')}\n$`),
+    );
     assert.deepEqual(await readdir(folder), ['nodes.json']);
   } finally {
     server.close();

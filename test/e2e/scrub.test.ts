@@ -38,7 +38,7 @@ test('a scrub finds a changed byte on the disk of one node, and the other replic
   assert.equal(await damageValue(cluster.dataDirectory('n3'), 'the value 7.'), 1);
   const output = await succeeds('scrub');
   assert.match(output, /^n3: 20 records, .* read; 1 corrupt, /m);
-  assert.match(output, /^n3: repaired; 1 fetched from other replicas$/m);
+  assert.match(output, /^n3: repaired; fetched 1 record from other replicas$/m);
   // The coordinator may have hints too.
   assert.match(output, /^n1: 2\d records, .* read; 0 corrupt, /m);
   assert.equal((await cluster.client('n3').localRecord('key 7')).kind, 'value');
@@ -66,7 +66,10 @@ test('repair and compact work on a healthy cluster and say so', async () => {
     await succeeds('repair', '--key', 'key 7'),
     /^n2: compared 1 partition with n3: nothing differed$/m,
   );
-  assert.match(await succeeds('compact', 'n1'), /^n1: the log takes [\d.]+ KiB, previously [\d.]+ KiB$/m);
+  assert.match(
+    await succeeds('compact', 'n1'),
+    /^n1: the log size is now [\d.]+ KiB, previously [\d.]+ KiB$/m,
+  );
   const refused = await run('repair', 'n1', '--partition', '100000');
   assert.equal(refused.code, 1);
   assert.match(refused.stderr, /partition must be below 256/);

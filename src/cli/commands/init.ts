@@ -19,13 +19,13 @@ interface InitOptions {
   readonly san: readonly string[];
 }
 
-/** The file name of the package, as in the manual. */
+/** The name of the npm tarball that is copied to each machine. It matches docs/operations/production.md. */
 const packageFile = 'mini-dynamo.tgz';
 
 export const initCommand = withExamples(
   new Command('init')
     .description('write a folder for each machine: nodes file, certificates, users and systemd unit')
-    .argument('<folder>', 'the folder of the cluster; nothing in it is overwritten')
+    .argument('<folder>', 'the output folder; existing files are never overwritten')
     .argument('[machines...]', 'name=address of each machine; the default port is 9001')
     .option('--name <name>', 'the name of the cluster (default: the name of the folder)')
     .addOption(
@@ -35,7 +35,7 @@ export const initCommand = withExamples(
       ]),
     )
     .addOption(
-      new Option('--renew', 'make new certificates, for all machines or the named ones').conflicts('name'),
+      new Option('--renew', 'issue new certificates for the named machines (default: all)').conflicts('name'),
     )
     .option(
       '--san <host>',
@@ -47,7 +47,7 @@ export const initCommand = withExamples(
   [
     ['init shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3', 'a new cluster'],
     ['init shop --add store-4=10.0.0.4', 'add a machine'],
-    ['init shop --renew', 'certificates for another year'],
+    ['init shop --renew', 'renew the certificates for a year'],
   ],
 );
 
@@ -63,7 +63,7 @@ async function init(folder: string, words: readonly string[], options: InitOptio
   }
   if (folder.includes('=') || words.length === 0) {
     const example = `${printedCommand('init')} shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3`;
-    throw new UsageFailure(`Name a folder, and then the machines: ${example}`);
+    throw new UsageFailure(`Specify a folder followed by the machines, for example: ${example}`);
   }
   const machines = parseMachines(words);
   if (options.add === true) await add(folder, machines, hosts);
@@ -82,11 +82,11 @@ async function found(
     );
   }
   await createCluster(folder, { clusterName, machines, hosts });
-  say(`${folder} has a folder for each machine of the cluster ${clusterName}, and these secrets:\n`);
+  say(`${folder} now contains a folder for each machine of the cluster ${clusterName}, and these secrets:\n`);
   const secrets = [
     ['ca.key', 'signs certificates: keep it safe, and off the machines'],
-    ['admin.env', 'the credentials of the user admin, for commands'],
-    ['app.token', 'the password of the user app, who may read, write, publish and subscribe'],
+    ['admin.env', 'the credentials of the "admin" user, for CLI commands'],
+    ['app.token', 'the password of the "app" user, who may read, write, publish and subscribe'],
     ['monitor.token', 'the token for Prometheus'],
   ];
   say(formatTable(secrets.map(([file = '', purpose = '']) => [`  ${file}`, purpose])));
@@ -95,21 +95,24 @@ async function found(
   say(
     `\nThen write the first key:\n\n  ${loginVariable}="app:$(cat ${quoted(join(folder, 'app.token'))})" ${put}`,
   );
-  if (machines.length < 3) remark('With fewer than three machines, requests fail while one is down.');
+  if (machines.length < 3)
+    remark('With fewer than three machines, requests fail whenever a machine is down.');
 }
 
 async function add(folder: string, machines: readonly Machine[], hosts: readonly string[]): Promise<void> {
   await addMachines(folder, machines, hosts);
-  say(`${folder} has a folder for ${machines.map(({ name }) => name).join(', ')}.`);
+  say(`${folder} now contains a folder for ${machines.map(({ name }) => name).join(', ')}.`);
   sayInstallations(folder, machines);
   const config = ['--config', join(folder, 'nodes.json')];
-  say('\nA new machine joins, and owns nothing yet. Plan a rebalance, or let it replace another machine:\n');
+  say(
+    '\nA new machine owns no data after it joins. Plan a rebalance, or use it to replace another machine:\n',
+  );
   say(`  export "$(cat ${quoted(join(folder, 'admin.env'))})"`);
   say(`  ${printedCommand('plan', ...config)}`);
 }
 
 function sayInstallations(folder: string, machines: readonly Machine[]): void {
-  say(`\nEach machine needs Node 20.16 or newer. With the package in ${packageFile}, run:\n`);
+  say(`\nEach machine needs Node 20.16 or newer. Save the package as ${packageFile}, then run:\n`);
   for (const machine of machines) sayInstall(folder, machine, [packageFile]);
 }
 

@@ -1,6 +1,6 @@
 /**
- * The commands `put`, `get` and `delete`. A value comes from an argument, a file or the standard input, and goes to the standard
- * output. A delete writes a tombstone, so that a replica that missed it cannot bring the value back.
+ * The commands `put`, `get` and `delete`. `put` reads the value from an argument, a file or standard input, and `get` writes it to standard
+ * output. `delete` writes a tombstone, so that a replica that missed the delete cannot bring the value back.
  */
 
 import { fstatSync } from 'node:fs';
@@ -24,9 +24,13 @@ export const putCommand = withExamples(
   clientCommand('put')
     .description('store a value under a key')
     .argument('<key>', 'the key, as UTF-8')
-    .argument('[value]', 'the value; without it and without --file, the standard input')
+    .argument('[value]', 'the value (default: read from --file or standard input)')
     .option('-f, --file <path>', 'store the content of this file')
-    .option('-t, --content-type <type>', 'stored with the value and returned with it', parseHeaderText)
+    .option(
+      '-t, --content-type <type>',
+      'the content type to store and return with the value',
+      parseHeaderText,
+    )
     .option(
       '--context <context>',
       'the causal context of a read; the write replaces the siblings that this read returned',
@@ -47,7 +51,7 @@ export const putCommand = withExamples(
 );
 
 async function put(key: string, value: string | undefined, options: PutOptions): Promise<void> {
-  // An argument is text; a file or a pipe may hold any bytes.
+  // A value given as an argument is text. A file or pipe may contain any bytes, so it gets no default content type.
   const { contentType = value === undefined ? undefined : 'text/plain; charset=utf-8', context } = options;
   const body = await valueOf(value, options.file);
   const reply = await sendKeyRequest(options, {
@@ -70,15 +74,17 @@ async function valueOf(value: string | undefined, file: string | undefined): Pro
       throw new CommandFailure(`${file} cannot be read: ${reasonOf(error)}`, { cause: error });
     });
   }
-  if (process.stdin.isTTY) throw new UsageFailure('Give a value, --file, or pipe one in.');
+  if (process.stdin.isTTY)
+    throw new UsageFailure('No value given: pass it as an argument, with --file, or on standard input.');
   // If the standard input is a directory, Node.js reads it as empty, and the command would store an empty value.
-  if (fstatSync(process.stdin.fd).isDirectory()) throw new UsageFailure('The standard input is a folder.');
+  if (fstatSync(process.stdin.fd).isDirectory())
+    throw new UsageFailure('Cannot read the value: standard input is a directory.');
   return buffer(process.stdin);
 }
 
 export const getCommand = withExamples(
   clientCommand('get')
-    .description('write the value under a key to the standard output; exit code 1 when there is none')
+    .description('print the value of a key; exit code 1 if the key does not exist')
     .argument('<key>', 'the key, as UTF-8')
     .option('--r <count>', 'read quorum: replicas that must reply', parseInteger(1, 256))
     .action(get),

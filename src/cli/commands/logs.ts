@@ -22,7 +22,7 @@ export const logsCommand = withExamples(
     .description('show the last lines of the logs of background nodes')
     .argument('[ids...]', 'only these nodes')
     .option('-n, --lines <count>', 'how many lines per node', parseInteger(0, 100_000), 20)
-    .option('-f, --follow', 'continue with new lines until interrupted')
+    .option('-f, --follow', 'keep printing new lines until interrupted')
     .action(logs),
   [
     ['logs', 'the last 20 lines of every node'],

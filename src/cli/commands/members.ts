@@ -1,7 +1,10 @@
 /**
- * The membership commands. `members` and `plan` show the members and the planned changes. `leave`, `remove`, `replace` and `set`
- * add a change to the plan. Data moves only with `apply`, which waits until the rebalance finishes; `cancel` reverts it. `upgrade`
- * finalizes a rolling upgrade.
+ * The membership commands.
+ *
+ * - `members` and `plan` show the members and the planned changes.
+ * - `leave`, `remove`, `replace` and `set` add a change to the plan, but move no data.
+ * - `apply` starts the rebalance and waits for it to finish. `cancel` discards the plan, or reverts a rebalance in progress.
+ * - `upgrade` finalizes a rolling upgrade.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -45,7 +48,7 @@ async function members(options: InspectOptions): Promise<void> {
   const progress = progressText(page);
   if (progress !== '') say(`A membership change is in progress: ${progress}.`);
   else if (page.members.some(({ wish }) => wish !== null)) {
-    say(`A membership change is planned: ${sameCluster(options, 'plan')}`);
+    say(`A membership change is planned. To review it: ${sameCluster(options, 'plan')}`);
   }
 }
 
@@ -81,12 +84,12 @@ export const applyCommand = withExamples(
 async function apply(version: number, options: ApplyOptions): Promise<void> {
   const member = await findMember(options);
   const plan = await member.ask('GET /cluster/plan');
-  // An outdated version needs no check here, because the cluster rejects it.
+  // If `version` is outdated, print nothing: the cluster rejects the request below.
   if (plan.version === version && !plan.changing) say(`${planSentence(plan)}.`);
   const startedMs = performance.now();
   process.once('SIGINT', () => {
     remark(
-      `\nIf the change has started, it continues: ${sameCluster(options, 'members')} shows its progress.`,
+      `\nIf the change has started, it continues in the background. To see its progress: ${sameCluster(options, 'members')}`,
     );
     process.exit(exitCodes.failed);
   });
@@ -109,7 +112,7 @@ async function follow(member: AnyMember, plan: PlanPage): Promise<void> {
     if (progress === '') {
       const owned = new Map(page.members.map(({ id, owns }) => [id, owns]));
       if (plan.members.every(({ id, will_own: willOwn }) => (owned.get(id) ?? 0) === willOwn)) return;
-      throw new CommandFailure('The change was cancelled meanwhile, or another change has followed it.');
+      throw new CommandFailure('The membership change was cancelled, or superseded by another change.');
     }
     const nowMs = performance.now();
     if (progress !== told && nowMs - toldMs >= tellMs) {
@@ -123,7 +126,7 @@ async function follow(member: AnyMember, plan: PlanPage): Promise<void> {
 export const leaveCommand = withExamples(
   inspectCommand('leave')
     .description('plan to decommission nodes: they hand over their data, then leave the cluster')
-    .argument('<ids...>', 'nodes that are up')
+    .argument('<ids...>', 'the nodes to decommission; they must be up')
     .action((ids: readonly string[], options: InspectOptions) =>
       wishFor(
         ids.map((id) => ({ id, go: 'leave' })),
@@ -141,7 +144,7 @@ interface RemoveOptions extends InspectOptions {
 export const removeCommand = withExamples(
   inspectCommand('remove')
     .description('plan to remove nodes that are permanently down')
-    .argument('<ids...>', 'nodes that no member can reach')
+    .argument('<ids...>', 'the nodes to remove; they must be unreachable from all members')
     .option(
       '--without-majority',
       'remove them immediately, without a plan or consensus; only for a cluster that has lost its majority',
@@ -166,7 +169,7 @@ async function remove(ids: readonly string[], options: RemoveOptions): Promise<v
       );
     }
     throw new UsageFailure(
-      'Give --accept-loss to "apply" instead: without --without-majority, "remove" only plans the change.',
+      'Give --accept-loss to "apply" instead. "remove" only plans the change, unless --without-majority is set.',
     );
   }
   const member = await findMember(options);
@@ -179,7 +182,7 @@ async function remove(ids: readonly string[], options: RemoveOptions): Promise<v
 
 export const replaceCommand = withExamples(
   inspectCommand('replace')
-    .description('plan to move all partitions of a node, up or down, to a new node')
+    .description('plan to move all partitions of a node to a new node; the old node may be down')
     .argument('<old>', 'the node to replace')
     .argument('<new>', 'a node that has joined and owns nothing yet')
     .action((id: string, successor: string, options: InspectOptions) =>
@@ -222,7 +225,7 @@ export const cancelCommand = withExamples(
 async function cancel(options: InspectOptions): Promise<void> {
   const member = await findMember(options);
   await member.ask('POST /cluster/cancel');
-  say('Cancelled. Members that have joined stay, and own what they owned before.');
+  say('Cancelled. Partitions keep their previous owners, and new members stay in the cluster.');
 }
 
 export const upgradeCommand = withExamples(
@@ -244,12 +247,13 @@ async function upgrade(options: InspectOptions): Promise<void> {
 async function showPlan(member: AnyMember, options: InspectOptions): Promise<void> {
   const plan = await member.ask('GET /cluster/plan');
   if (plan.changing) {
-    say(`A membership change is in progress: ${sameCluster(options, 'members')} shows its progress.`);
+    say(`A membership change is in progress. To monitor it: ${sameCluster(options, 'members')}`);
     return;
   }
   const isLeaving = ({ wish, owns }: PlanPage['members'][number]): boolean =>
     wish?.go === 'leave' && owns === 0;
-  for (const { id } of plan.members.filter(isLeaving)) say(`${id} owns nothing, and leaves at once.`);
+  for (const { id } of plan.members.filter(isLeaving))
+    say(`${id} owns no partitions, so it leaves immediately.`);
   const members = plan.members.filter((row) => !isLeaving(row));
   if (isEmptyPlan({ ...plan, members })) {
     if (members.length === plan.members.length) say('No change is planned.');

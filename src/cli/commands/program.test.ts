@@ -18,7 +18,7 @@ function helpOf(command: Command): string {
 test('help names every command, and each command has a description and examples', async () => {
   const program = await createProgram();
   const help = helpOf(program);
-  assert.match(help, /Exit codes: 0 done, 1 failed, 2 wrong arguments/);
+  assert.match(help, /Exit codes: 0 success, 1 failure, 2 invalid arguments/);
   assert.equal(program.commands.length, 39);
   assert.equal((await createProgram('no such')).commands.length, 39);
   for (const command of program.commands) {

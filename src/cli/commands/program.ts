@@ -6,13 +6,10 @@ import { packageVersion } from '../../program/version.ts';
 
 type Load = () => Promise<Command>;
 
-/** Follows the message for wrong arguments. */
+/** Printed after every usage error. */
 const helpHint = '(--help lists the allowed options and arguments)';
 
-/**
- * The commands by their names. A file is loaded only for its own command or for the help, so that a health
- * check starts quickly.
- */
+/** The command loaders, by help heading and command name. Modules are imported on demand, so that `mini-dynamo health` starts quickly. */
 const groups: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
   'A cluster on this machine:': {
     dev: async () => (await import('./dev.ts')).devCommand,
@@ -72,8 +69,8 @@ const groups: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
 };
 
 /**
- * Creates the root command, with only the command `asked` if it exists, else with all. The root throws `CommanderError` instead of
- * exiting.
+ * Creates the root command. If `asked` names a subcommand, only that subcommand is loaded; otherwise all are. The root command throws
+ * `CommanderError` instead of exiting.
  */
 export async function createProgram(asked?: string): Promise<Command> {
   const root = new Command('mini-dynamo')
@@ -84,13 +81,13 @@ export async function createProgram(asked?: string): Promise<Command> {
     .helpCommand('help [command]', 'describe a command with its options and examples')
     .addHelpText(
       'after',
-      '\nExit codes: 0 done, 1 failed, 2 wrong arguments, configuration or data.\n' +
+      '\nExit codes: 0 success, 1 failure, 2 invalid arguments, configuration or data.\n' +
         '\nFirst steps:\n' +
         '  $ mini-dynamo up\n' +
         '  $ mini-dynamo put greeting hello\n' +
         '  $ mini-dynamo get greeting',
     );
-  // `regions` shares option names with its subcommands, so each takes the options that follow its name.
+  // `regions` and its subcommands have options with the same names. Positional parsing assigns each option to the command before it.
   if (asked === 'regions') root.enablePositionalOptions();
   const all = Object.entries(groups).flatMap(([heading, commands]) =>
     Object.entries(commands).map(([name, load]) => ({ heading, name, load })),

@@ -44,7 +44,7 @@ async function stateOf(node: ClusterNode): Promise<State> {
   return { answers: true, text: `not ready: ${readiness.message}` };
 }
 
-/** The state of a node without a process here. Another program may answer at its address. */
+/** Describes a node that has no local process. Another program may be listening on the node's address. */
 function strangerOr(state: State): string {
-  return state.answers ? 'not running here, but its address answers' : 'not running';
+  return state.answers ? 'not running here, but another process responds at its address' : 'not running';
 }

@@ -14,22 +14,22 @@ import { findMember, inspectCommand, type InspectOptions } from '../options/insp
 import { say } from '../../program/terminal.ts';
 
 /**
- * Maximum wait for a new cluster to settle: its nodes need some seconds to connect and to migrate the first keys into key groups.
- * After the wait, a cluster that is not ready reports the reason.
+ * Maximum wait for a newly started cluster to become ready. Its nodes need a few seconds to connect and to migrate existing keys into key
+ * groups. After the timeout the command proceeds anyway, and the cluster reports why it is not ready.
  */
 const settleMsMax = 30_000;
 
 export const regionsCommand = withExamples(
   inspectCommand('regions')
     .description('list the regions (remote clusters that replicate the same keys) and their replication lag')
-    // All three commands have the options that name a node.
+    // `regions`, `add` and `remove` all accept options such as `--addr`, so each option must go to the command before it.
     .enablePositionalOptions()
     .action(show)
     .addCommand(
       inspectCommand('add')
         .description('add an empty cluster as a region that replicates this cluster')
         .argument('<name>', 'the name for the new region')
-        .argument('<host:port>', 'one of its nodes', parseNodeAddress)
+        .argument('<host:port>', 'the address of any node in the new region', parseNodeAddress)
         .option('--here <name>', 'the name of this region, if it has none yet')
         .action(add),
     )
@@ -39,13 +39,13 @@ export const regionsCommand = withExamples(
         .argument('<name>', 'the region')
         .option(
           '--accept-loss',
-          'remove the region even if it accepts writes (failover). Writes that it has not replicated may be lost',
+          'remove the region even if it is a home region (forced failover). Its unreplicated writes may be lost',
         )
         .action(remove),
     ),
   [
     ['regions', ''],
-    ['regions add us 10.2.0.1:9001 --here eu', 'this cluster is "eu" from now on, and "us" follows it'],
+    ['regions add us 10.2.0.1:9001 --here eu', 'name this cluster "eu", and replicate it to "us"'],
     ['regions remove us', ''],
     ['regions remove eu --accept-loss --addr 10.2.0.1:9001', '"eu" is lost: fail over to "us"'],
   ],
@@ -69,21 +69,21 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
     boundMs: settleMsMax,
     everyMs: 200,
   });
-  // Ask only now, because each cluster's description of itself (`offer`) can change until the cluster has settled.
+  // Fetch these pages after the wait, because a cluster's description of itself (`offer`) can change until the cluster is ready.
   const [ours, theirs] = [await member.ask('GET /cluster/regions'), await there.ask('GET /cluster/regions')];
   const home = here ?? ours.here;
-  if (home === null) throw new UsageFailure('Give this region a name too: --here <name>.');
+  if (home === null) throw new UsageFailure('The local region has no name yet: set one with --here <name>.');
   const other = { name: home, ...ours.offer };
   // Configure the empty region first: it stops accepting writes, and waits for this region.
   await there.ask('POST /cluster/regions', { here: name, home, is_empty: true, other });
   const follower = { name, ...theirs.offer };
   await member.ask('POST /cluster/regions', { here: home, home, is_empty: false, other: follower });
   say(
-    `${name} (${formatAddress(address)}) follows ${home}, and the initial sync has started: ${sameCluster(options, 'regions')}`,
+    `${name} (${formatAddress(address)}) follows ${home}, and the initial sync has started. To monitor it: ${sameCluster(options, 'regions')}`,
   );
 }
 
-/** Whether all nodes are up and hold their partitions, and the cluster has its id. */
+/** Whether all nodes are up and have fetched their partitions, no rebalance or key migration is running, and the cluster has an id. */
 async function isSettled(member: AnyMember): Promise<boolean> {
   const { page } = await member.cluster();
   const areWhole = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);

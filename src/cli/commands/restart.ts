@@ -1,6 +1,6 @@
 /**
- * `mini-dynamo restart`: stops nodes cleanly and starts them again. With `--rolling` it restarts one node at a time, each as soon
- * as the quorums can be met without it, so that clients can continue meanwhile.
+ * `mini-dynamo restart`: stops nodes cleanly and starts them again. With `--rolling` it restarts one node at a time. Before it stops a
+ * node, it waits until the other nodes can meet the quorums, so clients see no downtime.
  */
 
 import { bringUp, waitUntilReady } from '../../server/local-cluster/bring-up.ts';
@@ -21,10 +21,7 @@ import { printedCommand } from '../../program/printed-command.ts';
 import { remark, say } from '../../program/terminal.ts';
 import { clusterCommand, secondsOption, withExamples } from '../options/command-options.ts';
 
-/**
- * A clean stop drains requests and writes a checkpoint. After this time the node is killed, which loses no
- * data either.
- */
+/** Time allowed for a clean stop, which drains requests and writes a checkpoint. After this time the node is killed; no data is lost. */
 const stopWaitMs = 20_000;
 const defaultTimeoutMs = 300_000;
 const lookMs = 500;
@@ -38,7 +35,7 @@ export const restartCommand = withExamples(
   clusterCommand('restart')
     .description('stop nodes cleanly and start them again; with --rolling, without downtime')
     .argument('[ids...]', 'only these nodes')
-    .option('--rolling', 'one node at a time, each as soon as the quorums can be met without it')
+    .option('--rolling', 'restart one node at a time, waiting until the other nodes can meet the quorums')
     .addOption(
       secondsOption(
         '--timeout',
@@ -76,7 +73,7 @@ async function start(cluster: LocalCluster, nodes: readonly ClusterNode[], timeo
 class RollingRestart {
   readonly #cluster: LocalCluster;
   readonly #timeoutMs: number;
-  /** Set by Ctrl+C: no further node is stopped, and a stopped node is started again before the command exits. */
+  /** Whether Ctrl+C was pressed. If so, the command finishes restarting the current node and then exits. */
   #isInterrupted = false;
   #restarting: ClusterNode | undefined;
 
@@ -87,7 +84,7 @@ class RollingRestart {
 
   async run(nodes: readonly ClusterNode[]): Promise<void> {
     const onSignal = (): void => this.#interrupt();
-    // The next signal terminates this process immediately.
+    // The handlers run only once, so repeating the signal terminates this process immediately.
     process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
     const left = await this.#downFirst(nodes);
     try {
@@ -104,13 +101,13 @@ class RollingRestart {
       if (!(error instanceof CommandFailure) || left.length === 0) throw error;
       const ids = left.map(({ id }) => id);
       const rest = printedCommand('restart', '--rolling', ...ids, ...this.#cluster.options);
-      throw new CommandFailure(`${error.message}\nStill to do: ${rest}`);
+      throw new CommandFailure(`${error.message}\nTo restart the remaining nodes: ${rest}`);
     } finally {
       process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
     }
   }
 
-  /** Puts nodes that are down first, because no other node is safe to stop until they are back. */
+  /** Sorts the nodes that are down to the front, because no running node can be stopped safely until they are back up. */
   async #downFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
     const running = await Promise.all(nodes.map((node) => mainProcessOf(this.#cluster, node)));
     const isDown = (_: ClusterNode, index: number): boolean => running[index] === undefined;
@@ -127,7 +124,7 @@ class RollingRestart {
         if (this.#isInterrupted) return true;
         answer = await this.#ask(node);
         const reasons = answer?.waiting_for.join('; ') ?? `${node.id} does not answer`;
-        if (reasons !== '' && reasons !== told) remark(`${node.id} waits: ${reasons}`);
+        if (reasons !== '' && reasons !== told) remark(`waiting to restart ${node.id}: ${reasons}`);
         told = reasons;
         return answer?.spare === true || answer?.possible === false;
       },
@@ -139,7 +136,7 @@ class RollingRestart {
     }
     if (!isOver) {
       throw new CommandFailure(
-        `Gave up on ${node.id} after ${Math.round(this.#timeoutMs / 1000)} s: ${told}.`,
+        `Timed out after ${Math.round(this.#timeoutMs / 1000)} s waiting to restart ${node.id}: ${told}.`,
       );
     }
   }
@@ -148,8 +145,8 @@ class RollingRestart {
     const answer = await spareAnswer(node.address);
     if (answer !== 'unknown') return answer;
     throw new CommandFailure(
-      `${node.id} runs an earlier version, which cannot connect to this one: ` +
-        'upgrade with mini-dynamo down, then up.',
+      `${node.id} runs an earlier version that cannot connect to this version. ` +
+        'To upgrade, run "mini-dynamo down" and then "mini-dynamo up".',
     );
   }
 
@@ -158,7 +155,9 @@ class RollingRestart {
     if (this.#restarting === undefined) return;
     const { id } = this.#restarting;
     const start = printedCommand('start', id, ...this.#cluster.options);
-    remark(`\n${id} is started again first. Press Ctrl+C again to exit now, and then run: ${start}`);
+    remark(
+      `\nFinishing the restart of ${id} before exiting. To exit now, press Ctrl+C again, and later run: ${start}`,
+    );
   }
 }
 

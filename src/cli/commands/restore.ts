@@ -1,6 +1,6 @@
 /**
- * `mini-dynamo restore <folder>`: puts a backup into the data directories of stopped nodes, or with `--merge` its
- * keys into a running cluster.
+ * `mini-dynamo restore <folder>`: restores a backup into the data directories of stopped nodes. With `--merge`, it writes the backup's keys
+ * to a running cluster instead.
  */
 
 import { resolve } from 'node:path';
@@ -42,7 +42,10 @@ export const restoreCommand = withExamples(
       defaultDataRoot,
     )
     .option('--to <folder>', 'the data directory of the one node to restore')
-    .option('--whole-cluster', 'with --to: every other node is restored from this backup too')
+    .option(
+      '--whole-cluster',
+      'with --to: confirm that all other nodes are being restored from this backup too',
+    )
     .option(
       '--replace',
       'replace the existing data of the stopped nodes; it is moved to a subfolder, not deleted',
@@ -77,7 +80,7 @@ async function restore(backup: string, ids: readonly string[], options: RestoreO
   const isMerge = options.merge === true;
   if (isMerge && (ids.length > 0 || options.to !== undefined || options.replace === true)) {
     throw new UsageFailure(
-      '--merge writes into a running cluster: node ids, --to and --replace are for stopped nodes.',
+      '--merge cannot be combined with node ids, --to or --replace, which apply only to stopped nodes.',
     );
   }
   if (!isMerge && (options.overwrite === true || options.from > 0)) {
@@ -129,10 +132,10 @@ async function fill(
     say(`${node.id}: ${what}${startsEmpty ? '' : ` ${dataDirectory}`}`);
   }
   for (const former of setAside)
-    remark(`The former data is in ${former}; delete it when you no longer need it.`);
+    remark(`The previous data was moved to ${former}; delete it when you no longer need it.`);
   if (to !== undefined && !isWholeCluster && manifest.record.members.length > 1) {
     remark(
-      'This node learns the membership from the other nodes. If you restore all nodes, repeat this with --whole-cluster.',
+      'This node will fetch the membership from the other nodes. If you are restoring all nodes, rerun this command with --whole-cluster.',
     );
   }
 }
@@ -154,7 +157,7 @@ async function foldersOf(
     const [id = manifest.nodes[0]?.id ?? '', ...others] = ids;
     if (others.length > 0 || (ids.length === 0 && manifest.nodes.length > 1)) {
       throw new UsageFailure(
-        `Name one of ${manifest.nodes.map((node) => node.id).join(', ')} together with --to.`,
+        `--to requires exactly one node id: one of ${manifest.nodes.map((node) => node.id).join(', ')}.`,
       );
     }
     if (options.wholeCluster === true) {
@@ -171,7 +174,7 @@ async function foldersOf(
   const problem = misfitOf(manifest, cluster.settings);
   if (problem !== undefined) {
     throw new CommandFailure(
-      `${problem} Start the cluster, and use --merge, which works with any set of nodes. To undo a mistake, add --overwrite.`,
+      `${problem} Start the cluster, and use --merge, which works with any set of nodes. To also overwrite newer values, add --overwrite.`,
     );
   }
   const chosen =
@@ -203,12 +206,14 @@ function misfitOf({ record, replicas }: BackupManifest, settings: ClusterSetting
       .toSorted()
       .join(', ');
   const [ofBackup, ofFile] = [membersOf(record.members), membersOf(settings.nodes)];
-  if (ofBackup !== ofFile) return `The backup is of ${ofBackup}; ${settings.path} has ${ofFile}.`;
+  if (ofBackup !== ofFile)
+    return `The backup has the nodes ${ofBackup}, but ${settings.path} lists ${ofFile}.`;
   const { partitions, quorum } = settings.config;
   if (record.owners.length !== partitions) {
-    return `The backup has ${record.owners.length} partitions; ${settings.path} gives ${partitions}.`;
+    return `The backup has ${record.owners.length} partitions, but ${settings.path} specifies ${partitions}.`;
   }
-  if (replicas !== quorum.n) return `The backup has n = ${replicas}; ${settings.path} has ${quorum.n}.`;
+  if (replicas !== quorum.n)
+    return `The backup has n = ${replicas}, but ${settings.path} has n = ${quorum.n}.`;
   if (!record.followsFile) return undefined;
   const [first] = settings.nodes;
   const members = first === undefined ? [] : nodeConfigOf(settings, first.id).members;
@@ -217,5 +222,5 @@ function misfitOf({ record, replicas }: BackupManifest, settings: ClusterSetting
     { partitions, replicas },
   );
   if (founded.founding === record.founding) return undefined;
-  return `${settings.path} has other zones or weights than the backup, and places keys elsewhere.`;
+  return `${settings.path} has different zones or weights from the backup, so it assigns keys to different nodes.`;
 }

@@ -1,10 +1,9 @@
 /**
- * `mini-dynamo serve`: runs one node, or one worker of a node (`serve-workers.ts`), until it is asked to
- * stop.
+ * `mini-dynamo serve`: runs one node, or one worker of a node (`serve-workers.ts`), in the foreground.
  *
- * SIGINT and SIGTERM stop it cleanly within a timeout: it stops accepting requests, finishes those in flight and closes its store
- * with a checkpoint. A second signal makes it exit immediately. After a failed fsync of the log it exits with code 1, because only
- * a restart can find out the real content of the disk. SIGHUP reloads files (`hangup.ts`).
+ * SIGINT and SIGTERM shut the node down cleanly within a timeout: it stops accepting requests, finishes those in flight and closes its
+ * store with a checkpoint. A second signal makes it exit immediately. After a failed fsync of the log it exits with code 1, because the
+ * page cache may no longer match the disk. SIGHUP reloads certificates and users, and reopens the log file (`hangup.ts`).
  */
 
 import { availableParallelism } from 'node:os';
@@ -55,11 +54,11 @@ import { say } from '../../program/terminal.ts';
 import { openWorkerChannel, tellFailure } from '../../server/worker-channel.ts';
 import { checkWorkerFolders } from '../../server/worker-folders.ts';
 
-/** Shorter than the time after which a supervisor kills the node: 20 s for `down`, 30 s for Docker Compose. */
+/** The shutdown timeout. It must expire before a supervisor kills the node: `down` does so after 20 s, Docker Compose after 30 s. */
 const stopBoundMs = 15_000;
-/** Time to answer waiting clients after a failed fsync. */
+/** Time allowed for replying to waiting clients before the process exits after a failed fsync. */
 const lastAnswersMs = 1_000;
-/** A standalone node takes the first free port in this range, which begins with the port of the Go demo. */
+/** A standalone node listens on the first free port in this range. 9001 is the port used by the original Go demo. */
 const standaloneHost = '127.0.0.1';
 const standalonePortMin = 9001;
 const standalonePortMax = 9099;
@@ -67,8 +66,8 @@ const standalonePortMax = 9099;
 export const serveCommand = withExamples(
   withPrivateFiles(new Command('serve'))
     .description('run one node in the foreground; without arguments, a single-node cluster')
-    .option('--id <id>', 'which node of the nodes file this is')
-    .option('-c, --config <file>', 'the nodes of the cluster (default: nodes.json when --id is given)')
+    .option('--id <id>', "this node's id in the nodes file")
+    .option('-c, --config <file>', 'the nodes file (default: nodes.json when --id is given)')
     .option('--listen <host:port>', "address to bind (default: the node's addr)", parseListen)
     .option(
       '--peer-listen <host:port>',
@@ -78,7 +77,7 @@ export const serveCommand = withExamples(
     .option('-d, --data-dir <folder>', 'where this node keeps its data (default: data/<id>)')
     .option(
       '--join <host:port>',
-      'join the running cluster of this member; a node with data does not need it',
+      'join a running cluster through the member at this address; not needed once the node has data',
       parseNodeAddress,
     )
     .option(
@@ -117,7 +116,7 @@ export const serveCommand = withExamples(
     ['serve', 'one node, to try the store'],
     ['serve --id n1 --config nodes.json', 'n1 of a cluster, data in data/n1'],
     ['serve --id n4 --listen 10.0.0.4:9001 --join 10.0.0.1:9001', 'a new node of a running cluster'],
-    ['serve --workers auto', 'one worker for each core, all at one address'],
+    ['serve --workers auto', 'one worker per core, all sharing one address'],
     ['serve --id n1 -c nodes.json --listen 0.0.0.0:9001 -d /var/lib/n1 --durability interval:50', ''],
   ],
 );
@@ -146,7 +145,7 @@ async function serveHere(options: ServeOptions): Promise<void> {
   const hangup = new Hangup(log, observer);
   const own = { observer, hangup };
   const settings = await serveSettings(options, freeAddresses);
-  // Workers share one log, so each line names its writer.
+  // Workers share one log, so each line includes the worker's id.
   if (isWorker) fields['node'] = settings.config.id;
   dieOfSurprises(observer);
   if (isWorker && settings.workers > 1) return await serveAsWorker(settings, own);
@@ -157,20 +156,23 @@ async function serveHere(options: ServeOptions): Promise<void> {
   }
   const { dataDirectory, config } = settings;
   await checkWorkerFolders({ dataDirectory, workers: 1, hasCopies: config.quorum.n > 1 });
-  // A process started with `--worker` for a node of only one worker is embedded in an application (`start-node.ts`).
+  // `--worker` on a node with only one worker means that the node is embedded in an application (`start-node.ts`).
   if (isWorker) return await serveAsWorker(settings, own);
   await untilStopped(settings, own, askedBySignal());
-  // Keep-alive timers and the like must not delay the exit.
+  // Exit explicitly, so that leftover handles such as keep-alive timers cannot delay the exit.
   process.exit(exitCodes.ok);
 }
 
-/** The log of this process, and its handling of SIGHUP. */
+/** The logger and the SIGHUP handler of this process. */
 interface OwnProcess {
   readonly observer: Observer;
   readonly hangup: Hangup;
 }
 
-/** A removed worker exits with a code that prevents its restart; the other workers may still be handing over their data. */
+/**
+ * Runs this process as a worker. If the worker is removed from the cluster, it exits with a code that tells its parent not to restart it.
+ * The node's other workers keep running, since they may still be handing over their data.
+ */
 async function serveAsWorker(settings: ServeSettings, own: OwnProcess): Promise<void> {
   try {
     if ((await untilStopped(settings, own, askedAsWorker(settings, own))) === 'gone') {
@@ -186,7 +188,7 @@ async function serveAsWorker(settings: ServeSettings, own: OwnProcess): Promise<
   process.exit(exitCodes.ok);
 }
 
-/** Receives the request to stop this process, and is notified once the process serves. */
+/** The source of stop requests. `asked` resolves to the reason for stopping. Call `serving` once the node accepts requests. */
 interface Asking {
   readonly asked: Promise<string>;
   serving(): void;
@@ -197,7 +199,7 @@ function askedBySignal(): Asking {
   let isServing = false;
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
-      // Before it serves, a process has nothing to drain. A second signal makes it exit immediately.
+      // During startup there is nothing to drain, so exit immediately. Later, only a second signal forces an immediate exit.
       if (!isServing) process.exit(exitCodes.ok);
       process.once(signal, () => process.exit(exitCodes.failed));
       asked.resolve(signal);
@@ -207,8 +209,10 @@ function askedBySignal(): Asking {
 }
 
 /**
- * A worker may be asked to stop by signals, by the process that started it, or by both. An embedded node ignores signals and runs
- * until the application stops it or exits: a service manager signals both, and the application may have work to finish.
+ * Listens for a worker's stop request, which may come from a signal, from the parent process, or from both.
+ *
+ * An embedded node ignores signals, and runs until the application stops it or exits. A service manager signals both processes at the same
+ * time, and the application may still need the node to finish its work.
  */
 function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProcess): Asking {
   const isInside = workers === 1;
@@ -223,7 +227,7 @@ function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProc
     onReload: () => hangup.handle(),
     onOrphaned: () => {
       if (isInside) return ask('the application has exited');
-      observer.log('error', 'worker.orphaned', 'the process that started this worker is gone; exiting');
+      observer.log('error', 'worker.orphaned', "this worker's parent process has exited; exiting");
       process.exit(exitCodes.failed);
     },
   });
@@ -246,7 +250,7 @@ async function untilStopped(
   const life: { running?: RunningNode } = {};
   const gone = createDeferred<string>();
   let outcome: 'asked' | 'gone' = 'asked';
-  // Imported late: the modules of a node take half a second to load, and other commands don't need them.
+  // Imported lazily: the node's modules take half a second to load, and other commands don't need them.
   const { composeNode } = await import('../../server/compose-node.ts');
   const running = await composeNode(settings, {
     observer,
@@ -264,7 +268,11 @@ async function untilStopped(
   const reason = await Promise.race([asking.asked, gone.promise]);
   observer.log('info', 'node.stopping', `${reason}: finishing in-flight requests and closing the store`);
   const bound = setTimeout(() => {
-    observer.log('error', 'node.stop_too_slow', `not stopped within ${stopBoundMs} ms; exiting immediately`);
+    observer.log(
+      'error',
+      'node.stop_too_slow',
+      `shutdown did not finish within ${stopBoundMs} ms; exiting immediately`,
+    );
     process.exit(exitCodes.failed);
   }, stopBoundMs);
   await running.stop();
@@ -300,7 +308,7 @@ function whatToTry({ config, dataDirectory, standalone, workers }: ServeSettings
   if (!standalone) return;
   const url = urlOf(address);
   const where = ['--addr', formatAddress(address)];
-  const by = workers === 1 ? 'on its own' : `with ${workers} workers, each key on one of them`;
+  const by = workers === 1 ? 'on its own' : `with ${workers} workers that split the keys between them`;
   say(`${config.id} serves ${url} ${by}, with its data in ${resolve(dataDirectory)}. Ctrl+C stops it.`);
   say('');
   say('Try:');
@@ -310,23 +318,19 @@ function whatToTry({ config, dataDirectory, standalone, workers }: ServeSettings
   say(`  ${printedCommand('status', ...where)}`);
 }
 
-/** Exits because the node's store can no longer be trusted with writes. Waiting clients still get an answer. */
+/** Exits after a fatal storage error, when writes are no longer safe. Clients with pending requests get a reply first. */
 async function endWithFailure(
   reason: string,
   running: RunningNode | undefined,
   observer: Observer,
 ): Promise<void> {
-  observer.log(
-    'error',
-    'node.failed',
-    `${reason}; this node exits, and a restart recovers the data on its disk`,
-  );
+  observer.log('error', 'node.failed', `${reason}; exiting. Restart the node to recover its data from disk`);
   setTimeout(() => process.exit(exitCodes.failed), lastAnswersMs);
   await running?.answerLast();
   process.exit(exitCodes.failed);
 }
 
-/** Exits after an uncaught error, which may have left work half done. Only a new start is safe. */
+/** Installs handlers that exit on an uncaught error. Such an error may leave state inconsistent, so only a restart is safe. */
 function dieOfSurprises(observer: Observer): void {
   const die = (kind: string) => (error: unknown) => {
     const detail = isError(error) ? (error.stack ?? error.message) : errorMessageOf(error);
@@ -343,15 +347,15 @@ const freeAddresses: FreeAddresses = {
     if (port !== undefined) return { host: standaloneHost, port };
     throw new CommandFailure(
       `all ports from ${standalonePortMin} to ${standalonePortMax} are in use: ` +
-        `give one with --listen ${standaloneHost}:<port>`,
+        `specify a port with --listen ${standaloneHost}:<port>`,
     );
   },
   async peerListen(workers) {
     const port = await firstOfFreePorts(workers);
     if (port !== undefined) return { host: standaloneHost, port };
     throw new CommandFailure(
-      `no ${workers} free ports in a row were found: ` +
-        `give the first with --peer-listen ${standaloneHost}:<port>`,
+      `could not find ${workers} consecutive free ports: ` +
+        `specify the first port with --peer-listen ${standaloneHost}:<port>`,
     );
   },
   cores: availableParallelism(),

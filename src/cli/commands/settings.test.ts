@@ -33,7 +33,7 @@ test('a cache that looks like a pattern, a quotation or two caches gets a warnin
   assert.equal(literalWarnings(['cache:*', 'cache:*:html', '"cache:"', 'cache:=2GB&page:']).length, 4);
   assert.match(
     literalWarnings(['cache:*']).join(),
-    /^The cache cache:\* matches only keys with a literal \* in them/,
+    /^The cache prefix cache:\* matches only keys with a literal \* in them/,
   );
 });
 
@@ -43,5 +43,5 @@ test('home regions are parsed as prefix=region', () => {
     return settingsCommand.opts<{ readonly home: unknown }>().home;
   };
   assert.deepEqual(read('session:=any, order-us:=us'), { 'session:': 'any', 'order-us:': 'us' });
-  assert.throws(() => read('session:'), /session: has no home region: write session:=any/);
+  assert.throws(() => read('session:'), /session: has no home region: write prefix=region/);
 });

@@ -41,14 +41,14 @@ export const settingsCommand = withExamples(
     )
     .option(
       '--accept-loss',
-      'with --home: take over keys from an unreachable region. Writes that it has not replicated may be lost',
+      'with --home: force a failover from an unreachable region. Its unreplicated writes may be lost',
     )
     .action(settings),
   [
     ['settings', ''],
-    ['settings --siblings cart/,notes/', 'exactly these prefixes'],
-    ["settings --groups '{},bull:'", 'for Redis programs that change several keys at once'],
-    ['settings --caches cache:=2GB,page:=500MB', 'exactly these caches'],
+    ['settings --siblings cart/,notes/', 'keep siblings for these prefixes only'],
+    ["settings --groups '{},bull:'", 'for Redis applications that update several keys atomically'],
+    ['settings --caches cache:=2GB,page:=500MB', 'replace all size limits with these two'],
     ['settings --caches =20GB', 'one limit for all keys'],
     ['settings --home session:=any', 'active-active keys; cannot be undone'],
     ['settings --home order-us:=us', '"us" is the home region of these keys'],
@@ -82,16 +82,19 @@ async function settings({
   if (ended !== '') remark(ended);
 }
 
-/** Warns of prefixes that look like a pattern, a quotation or two caches in one. Such a cache would limit nothing. */
+/**
+ * Warns about cache prefixes that contain a wildcard, a quote, or `=` and a size. Prefixes are matched literally, so such a prefix would
+ * probably match no keys, and its limit would have no effect.
+ */
 export function literalWarnings(prefixes: readonly string[]): readonly string[] {
   return prefixes.flatMap((prefix) => {
     const [odd] = /[*"']|=\s*\d/.exec(prefix) ?? [];
     if (odd === undefined) return [];
-    return `The cache ${prefix} matches only keys with a literal ${odd} in them. Give plain prefixes, as in cache:=2GB,page:=500MB.`;
+    return `The cache prefix ${prefix} matches only keys with a literal ${odd} in them. Give plain prefixes, as in cache:=2GB,page:=500MB.`;
   });
 }
 
-/** Reads `cache:=2GB,page:=500MB`, or a JSON object as in a nodes file. */
+/** Parses `--caches`: `cache:=2GB,page:=500MB`, or a JSON object as in a nodes file. */
 function parseSizes(text: string): Readonly<Record<string, unknown>> {
   return parsePairs(
     text,
@@ -99,11 +102,11 @@ function parseSizes(text: string): Readonly<Record<string, unknown>> {
   );
 }
 
-/** Reads `session:=any,order-us:=us`. */
+/** Parses `--home`, such as `session:=any,order-us:=us`. */
 function parseHomes(text: string): Readonly<Record<string, unknown>> {
   return parsePairs(
     text,
-    (entry) => `${entry} has no home region: write session:=any, or the name of a region.`,
+    (entry) => `${entry} has no home region: write prefix=region, as in order-us:=us or session:=any.`,
   );
 }
 
@@ -117,7 +120,7 @@ function parsePairs(text: string, complain: (entry: string) => string): Readonly
     }
   }
   return Object.fromEntries(
-    // A space is enough between two pairs.
+    // Pairs may also be separated by whitespace alone.
     entriesOf(trimmed.replaceAll(/\s+(?=[^\s=,;]+=)/g, ',')).map((entry) => {
       const at = entry.lastIndexOf('=');
       if (at >= 0) return [beginningIn(entry.slice(0, at)), entry.slice(at + 1).trim()];
@@ -126,7 +129,7 @@ function parsePairs(text: string, complain: (entry: string) => string): Readonly
   );
 }
 
-/** Allows spaces after commas, and semicolons instead of commas. A prefix that contains such a character needs the JSON form. */
+/** Splits a list at commas, semicolons and newlines, and trims the entries. A prefix that contains a separator must be given as JSON. */
 function entriesOf(text: string): readonly string[] {
   return text
     .split(/[,;\n]/)
@@ -134,19 +137,19 @@ function entriesOf(text: string): readonly string[] {
     .filter((entry) => entry !== '');
 }
 
-/** Accepts `cache:*` for the prefix `cache:`. */
+/** Extracts the key prefix from a list entry. A trailing `*` is dropped, so `cache:*` means `cache:`. */
 function beginningIn(entry: string): string {
   return entry.trim().replace(/\*$/, '');
 }
 
-/** Reads `cart/,notes/`, or a JSON list as in a nodes file. */
+/** Parses `cart/,notes/`, or a JSON array as in a nodes file. */
 function parseList(text: string): readonly unknown[] {
   const trimmed = text.trim();
   if (!trimmed.startsWith('[')) {
     return entriesOf(trimmed).map(beginningIn);
   }
   try {
-    // JSON that starts with a bracket is a list.
+    // The cast is safe: valid JSON that starts with `[` is an array.
     return JSON.parse(trimmed) as readonly unknown[];
   } catch {
     throw new UsageFailure(

@@ -71,7 +71,7 @@ describe('mini-dynamo simulate', () => {
     const [, seed = '', guarantee = ''] =
       /✘ seed (\d+) under deaf\.json breaks ([a-z-]+)/.exec(failed.stderr) ?? [];
     assert.ok(guarantee !== '', failed.stderr);
-    const story = /The story of (key-\d), its last 150 lines:\n +\d+\.\d{3} ms /.exec(failed.stderr);
+    const story = /Event log of (key-\d) \(last 150 lines\):\n +\d+\.\d{3} ms /.exec(failed.stderr);
     const key = story?.[1] ?? '';
     const again = `simulate --seed ${seed} --scenario deaf.json --key ${key}`;
     assert.match(failed.stderr, new RegExp(`\\nRun it again: .* ${again}\\n`));
@@ -118,15 +118,15 @@ describe('mini-dynamo simulate', () => {
       /^✔ no guarantee violated in 1 seed; .* digest of all traces [0-9a-f]{16}\n$/,
     );
     const lines = readFileSync(path.join(folder, 'run.jsonl'), 'utf8').trimEnd().split('\n');
-    assert.ok(traced.stderr.includes(`${lines.length} events in run.jsonl`));
+    assert.ok(traced.stderr.includes(`${lines.length} events to run.jsonl`));
     assert.ok(lines.every((line) => line.startsWith('{"micros":')));
     assert.match(readFileSync(path.join(folder, 'run.json'), 'utf8'), /^\{"format":"mini-dynamo-history"/);
   });
 
   test('wrong arguments exit with 2 and run nothing', async () => {
     for (const [options, message] of [
-      [['--seeds', '2', '--trace', 'x'], /--trace and --history are for one seed/],
-      [['--scenario', 'missing.json'], /missing\.json cannot be read: .*\nPrint one to start from/],
+      [['--seeds', '2', '--trace', 'x'], /--trace and --history require a single seed/],
+      [['--scenario', 'missing.json'], /missing\.json cannot be read: .*\nTo generate a scenario/],
       [['--seed', '4294967295', '--seeds', '2'], /seeds go up to 4294967295/],
     ] as const) {
       const program = await createProgram('simulate');

@@ -1,8 +1,8 @@
 /**
- * `mini-dynamo simulate`: runs the store's own code under simulated failures, seed by seed, on all cores.
+ * `mini-dynamo simulate`: runs the store's production code under simulated failures, one run per seed, on all cores.
  *
- * It stops at the lowest seed that violates a guarantee, and prints a readable log (the "story") of the affected key, and commands to
- * run the seed again. Progress goes to standard error, the verdict and scenarios to standard output.
+ * It stops at the lowest seed that violates a guarantee. It then prints an event log for the affected key, and the commands that reproduce
+ * the failure. Progress goes to standard error; the result and any scenario JSON go to standard output.
  */
 
 import { Command } from 'commander';
@@ -27,11 +27,18 @@ export const simulateCommand = withExamples(
       parseInteger(0, seedMax),
     )
     .option('-n, --seeds <count>', `how many seeds (default: ${simulatedSeeds})`, parseInteger(1, seedMax))
-    .option('-m, --minutes <count>', 'run for this time instead of a count', parseInteger(1, minutesMax))
-    .option('--scenario <file>', 'use the plan (and seed) of this JSON file instead of the plan of each seed')
+    .option(
+      '-m, --minutes <count>',
+      'run for this many minutes instead of a fixed number of seeds',
+      parseInteger(1, minutesMax),
+    )
+    .option(
+      '--scenario <file>',
+      'read the fault plan and seed from this JSON file, instead of generating a plan from each seed',
+    )
     .option(
       '--story <file>',
-      'play a story, or the link of a run in the playground, and print its trace hash',
+      'run a scripted failure scenario from a story file or playground link, and print its trace hash',
     )
     .option('--print', 'print the scenario of the seed as JSON, and run nothing')
     .option('--trace <file>', 'write all events of one seed as JSON lines')
@@ -40,11 +47,11 @@ export const simulateCommand = withExamples(
       '--shrink [file]',
       'after a failure, search for a smaller scenario that fails; print it, or write it to the file',
     )
-    .option('--key <key>', 'print the story of this key instead of the key that failed the check')
+    .option('--key <key>', 'after a failure, print the event log of this key instead of the failing key')
     .option('--jobs <count>', 'threads (default: one for each core)', parseInteger(1, jobsMax))
     .option('--twice', 'check determinism by running every seed twice (default: one seed in twenty)')
-    .option('--counters', 'print how often each rare path was taken')
-    .option('--rare-paths', 'continue with more seeds until each rare path was taken')
+    .option('--counters', 'print how often each rare code path was reached')
+    .option('--rare-paths', 'run extra seeds until every rare code path has been reached')
     .action(async (options: SimulateOptions) => {
       if (options.story !== undefined) {
         const { tellStory } = await import('../simulate/simulate-story.ts');
@@ -56,11 +63,11 @@ export const simulateCommand = withExamples(
   [
     ['simulate', `${simulatedSeeds} seeds`],
     ['simulate --seeds 20000', ''],
-    ['simulate --minutes 60', 'as many seeds as fit'],
+    ['simulate --minutes 60', 'as many seeds as fit in an hour'],
     ['simulate --seed 42 --trace run.jsonl', 'one seed, with all its events'],
-    ['simulate --seed 42 --print > plan.json', 'the plan of the seed, to edit'],
+    ['simulate --seed 42 --print > plan.json', "save the seed's plan for editing"],
     ['simulate --scenario plan.json --seeds 100', 'this plan, with a hundred seeds'],
-    ["simulate --story '#seed=7&story=partition'", 'a lesson of the playground'],
-    ['simulate --seed 42 --shrink small.json', 'from a failing seed to a smaller scenario'],
+    ["simulate --story '#seed=7&story=partition'", 'replay a playground lesson'],
+    ['simulate --seed 42 --shrink small.json', 'reduce a failing seed to a smaller scenario'],
   ],
 );

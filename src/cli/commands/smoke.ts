@@ -45,11 +45,11 @@ async function storing(
     expectStatus(await second.put(`${prefix}/plain`, 'hello again'), 204);
     expectBody(await first.get(`${prefix}/plain`), Buffer.from('hello again'));
   });
-  await steps.step('an empty value is a value', async () => {
+  await steps.step('an empty value can be stored and read', async () => {
     expectStatus(await first.put(`${prefix}/empty`, ''), 204);
     expectBody(await second.get(`${prefix}/empty`), Buffer.alloc(0));
   });
-  await steps.step('keys and values are any bytes', async () => {
+  await steps.step('keys and values may contain any bytes', async () => {
     const value = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
     const keys = [0xff, 0xfe, 0x00].map((byte) =>
       Buffer.concat([Buffer.from(`${prefix}/`), Buffer.of(byte)]),
@@ -76,7 +76,7 @@ async function refusing(
   at: { readonly first: KeyClient; readonly prefix: string },
 ): Promise<void> {
   const { first, prefix } = at;
-  await steps.step('an unknown key is not found (404), and deleting it is fine (204)', async () => {
+  await steps.step('an unknown key is not found (404), and deleting it succeeds (204)', async () => {
     expectStatus(await first.get(`${prefix}/never`), 404);
     expectStatus(await first.delete(`${prefix}/never`), 204);
   });
@@ -86,7 +86,7 @@ async function refusing(
   await steps.step('other methods are refused (405) with a list of the allowed ones', async () => {
     const reply = await first.request('PATCH', `/kv/${prefix}`);
     expectStatus(reply, 405);
-    expect(reply.kind === 'answered' && reply.headers.allow !== undefined, 'there was no Allow header');
+    expect(reply.kind === 'answered' && reply.headers.allow !== undefined, 'expected an Allow header');
   });
   await steps.step(`a key of more than ${limits.keyBytesMax} bytes is refused (414)`, async () => {
     expectStatus(await first.get('k'.repeat(limits.keyBytesMax + 1)), 414);

@@ -1,4 +1,4 @@
-/** `mini-dynamo start <id>`: starts killed or stopped nodes again, and with `--join` new ones. */
+/** `mini-dynamo start <id>`: starts nodes that were killed or stopped. With `--join`, it adds new nodes to the cluster. */
 
 import { mkdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ import { printedCommand } from '../../program/printed-command.ts';
 import { remark, say } from '../../program/terminal.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
-/** Running nodes find each other within a second. */
+/** Maximum wait for a started node to become ready. Nodes normally connect to each other within a second. */
 const readyWaitMs = 5_000;
 
 interface StartOptions extends ClusterLocation, JoiningOptions {
@@ -37,7 +37,7 @@ interface StartOptions extends ClusterLocation, JoiningOptions {
 
 export const startCommand = withExamples(
   withLogin(clusterCommand('start'))
-    .description('start nodes in the background and wait until they answer')
+    .description('start nodes in the background and wait until they respond')
     .argument('<ids...>', 'the nodes to start')
     .option('--join', 'add new nodes to the running cluster, each at the next free port')
     .option('--zone <name>', 'with --join: their failure domain')
@@ -63,13 +63,13 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
   refuseNewNodes(cluster, ids);
   const { started, alreadyRunning } = await bringUp(cluster, chosenNodes(cluster, ids), options.wait).catch(
     async (error: unknown) => {
-      // An empty folder would mark the node as local, although it may run from a folder elsewhere.
+      // Remove the empty folders again. A folder marks its node as local, but the node may be running from another data directory.
       for (const folder of renewed) await rmdir(folder).catch(() => undefined);
       throw error;
     },
   );
   for (const { node, pid } of started) {
-    const next = `. It owns nothing yet: ${printedCommand('plan', ...cluster.options)}`;
+    const next = `. It owns nothing yet. To plan a rebalance: ${printedCommand('plan', ...cluster.options)}`;
     say(`${nameOf(node)} started, pid ${pid}${joining.includes(node.id) ? next : ''}`);
   }
   for (const node of alreadyRunning) say(`${nameOf(node)} is already running`);
@@ -77,7 +77,7 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
   if (joining.length > 0) await waitUntilSeen(cluster);
 }
 
-/** Waits until the nodes see each other. Users run `apply` next, which gives data only to members that are seen as up. */
+/** Waits until the nodes see each other as up. The user's next command is `apply`, which assigns data only to members that are up. */
 async function waitUntilSeen(cluster: LocalCluster): Promise<void> {
   const { nodes } = cluster.settings;
   const processes = await Promise.all(nodes.map((node) => mainProcessOf(cluster, node)));
@@ -85,7 +85,7 @@ async function waitUntilSeen(cluster: LocalCluster): Promise<void> {
   (await waitUntilConnected(running, readyWaitMs)).forEach(remark);
 }
 
-/** Adds any removed members that `ids` names: they may come back to hand over records that only they have. */
+/** Adds the removed members listed in `ids` to the cluster's nodes. A removed member may be started to hand over unreplicated records. */
 function withRemoved(cluster: LocalCluster, ids: readonly string[]): LocalCluster {
   const { settings, file, record } = cluster;
   const isAsked = ({ id, node = id }: ClusterMember): boolean =>
@@ -103,13 +103,13 @@ function refuseNewNodes({ settings, file, options }: LocalCluster, ids: readonly
     nodeOf(settings, id);
   } catch (error) {
     const join = printedCommand('start', id, '--join', ...options);
-    throw new UsageFailure(`${errorMessageOf(error)}. A new node joins with: ${join}`);
+    throw new UsageFailure(`${errorMessageOf(error)}. To add it as a new node, run: ${join}`);
   }
 }
 
 /**
- * Creates empty folders for local members that have lost theirs, and returns them. A member outside the nodes file counts as local
- * only if it has a folder here. It gets the cluster record and its data from the other members.
+ * Recreates the missing data folders of local members, and returns their paths. A member that is not in the nodes file is treated as local
+ * only if its folder exists. Once started, such a member fetches the membership and its data from the other members.
  */
 async function renewFolders(ids: readonly string[], options: ClusterLocation): Promise<readonly string[]> {
   const renewed: string[] = [];
@@ -125,7 +125,7 @@ async function renewFolders(ids: readonly string[], options: ClusterLocation): P
   return renewed;
 }
 
-/** Joins the nodes that are not members yet, one after the other, so that each gets a port of its own. */
+/** Joins the nodes that are not members yet, and returns their ids. They join one at a time, so that each gets a different port. */
 async function joinAll(ids: readonly string[], options: StartOptions): Promise<readonly string[]> {
   const joining: string[] = [];
   for (const id of new Set(ids)) {
@@ -137,7 +137,7 @@ async function joinAll(ids: readonly string[], options: StartOptions): Promise<r
   return joining;
 }
 
-/** Reports a node that answers but cannot meet a quorum. Its peers are absent, so this is not a failure of the start. */
+/** Warns if the node is running but cannot reach a quorum. This means that its peers are down, so the command does not fail. */
 async function remarkUnlessReady(node: ClusterNode): Promise<void> {
   let reason = '';
   const ready = await waitUntil(
@@ -148,5 +148,5 @@ async function remarkUnlessReady(node: ClusterNode): Promise<void> {
     },
     { boundMs: readyWaitMs },
   );
-  if (!ready) remark(`${node.id} answers, but is not ready: ${reason}`);
+  if (!ready) remark(`${node.id} is running, but is not ready: ${reason}`);
 }

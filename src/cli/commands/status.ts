@@ -1,4 +1,4 @@
-/** `mini-dynamo status`: prints a line for each node, from its own debug pages. */
+/** `mini-dynamo status`: queries the `/debug` endpoints of each node, and prints one line per node. */
 
 import { formatAddress } from '../../program/address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -61,9 +61,9 @@ async function status(options: InspectOptions): Promise<void> {
   for (const { remarks } of rows) remarks.forEach(say);
   if (new Set(rows.flatMap(({ clusterId }) => clusterId ?? [])).size > 1) {
     const ids = rows.flatMap(({ cells, clusterId }) =>
-      clusterId === undefined ? [] : `${cells[0]} to ${clusterId}`,
+      clusterId === undefined ? [] : `${cells[0]} is in ${clusterId}`,
     );
-    say(`these nodes belong to different clusters, and refuse each other: ${ids.join(', ')}`);
+    say(`these nodes belong to different clusters, and reject each other's connections: ${ids.join(', ')}`);
   }
   const reasons = new Set(rows.flatMap(({ awaited }) => awaited));
   if (reasons.size > 0) say(`no node should be restarted yet: ${[...reasons].join('; ')}`);

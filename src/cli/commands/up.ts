@@ -45,10 +45,10 @@ async function up(options: UpOptions): Promise<void> {
   const nodes = startedNodes(cluster.settings);
   const { started, alreadyRunning } = await bringUp(cluster, nodes, options.wait);
   await waitUntilReady(cluster.settings.nodes, options.wait);
-  // Both quorums can be met already, so a missing connection is a warning, not a failure.
+  // The read and write quorums are already met, so a missing connection between nodes is only a warning.
   const amiss = await waitUntilConnected(cluster.settings.nodes, options.wait).catch((error: unknown) => {
     if (!(error instanceof LoginFailure)) throw error;
-    remark(`Whether the nodes see each other is unknown. ${error.message}`);
+    remark(`Could not check whether the nodes see each other. ${error.message}`);
     return [];
   });
   amiss.forEach(remark);
@@ -98,7 +98,7 @@ function whatToTry(cluster: LocalCluster): readonly string[] {
     '',
     `Watch it in a browser: ${urlOf(clientAddressOf(first))}`,
     '',
-    'Stop all; the data stays:',
+    'Stop all nodes, keeping their data:',
     `  ${printedCommand('down', ...options)}`,
   ];
 }

@@ -1,10 +1,10 @@
 /**
- * The maintenance commands `repair`, `scrub` and `compact`. Each runs a long job on the nodes, and exits with code 1 if work is
- * left undone.
+ * The maintenance commands. Each runs a long job on the nodes, and exits with code 1 if the job does not complete.
  *
- * `repair` runs anti-entropy now, in both directions, even between replicas that count as in sync. Each node fetches only its own
- * missing records, so the command runs on all nodes, one at a time. `scrub` reads and verifies all records, and fetches corrupt
- * records from the other replicas. `compact` frees the space of superseded and purged versions.
+ * - `repair` runs anti-entropy immediately, in both directions, even between replicas that are believed to be in sync. A node fetches only
+ *   the records that it is missing, so the command runs on every node, one at a time.
+ * - `scrub` reads and verifies all records, and replaces corrupt records with copies from other replicas.
+ * - `compact` reclaims the disk space of superseded and purged versions.
  */
 
 import { ask } from '../../program/api-client/typed-request.ts';
@@ -27,7 +27,7 @@ export const repairCommand = withExamples(
     .description(
       'run anti-entropy now: compare replicas and fetch missing records; exit code 1 if it fails on any node',
     )
-    .argument('[ids...]', 'only from these nodes')
+    .argument('[ids...]', 'run the repair only on these nodes')
     .option('--partition <number>', 'only this partition', parseInteger(0, 0xffff_ffff))
     .option('--key <key>', 'only the partition of this key, as UTF-8')
     .action(repair),
@@ -82,7 +82,7 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
       `${node.name}: compared ${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with ${id}: ${found}`,
     );
   }
-  say(`${node.name}: ${formatBytes(bytes)} over the wire`);
+  say(`${node.name}: transferred ${formatBytes(bytes)} over the wire`);
   return peers
     .filter(({ state }) => state !== 'done')
     .map(
@@ -115,14 +115,14 @@ async function scrub(ids: readonly string[], options: InspectOptions): Promise<v
   failIfAny(await Promise.allSettled(nodes.map((node) => scrubNode(node, status))));
 }
 
-/** `status` is the command to suggest for details. */
+/** Scrubs one node, and waits until any corrupt records are repaired. `status` is the command line suggested in the error message. */
 async function scrubNode(node: InspectedNode, status: string): Promise<void> {
   const before = await ask(node, 'GET /debug/ae');
   let shownBytes = 0;
   const report = await runJob(node, 'scrub', {}, ({ records, bytes }) => {
     if (bytes < shownBytes + 64 * 1024 * 1024) return;
     shownBytes = bytes;
-    remark(`${node.name}: ${records} records, ${formatBytes(bytes)} so far`);
+    remark(`${node.name}: verified ${records} records (${formatBytes(bytes)}) so far`);
   });
   const { records, bytes, corrupt, sum_mismatches: mismatches } = report;
   say(
@@ -141,11 +141,11 @@ async function scrubNode(node: InspectedNode, status: string): Promise<void> {
   );
   if (!isHealed) {
     throw new CommandFailure(
-      `${node.name}: ${corrupt} records are corrupt and ${healed} were fetched from other replicas within ` +
-        `${healWaitMs / 1_000} s; see ${status}, and /debug/ae for the missing ones`,
+      `${node.name}: ${corrupt} records are corrupt, and ${healed} were fetched from other replicas within ` +
+        `${healWaitMs / 1_000} s. For details, run ${status} or see /debug/ae`,
     );
   }
-  say(`${node.name}: repaired; ${healed} fetched from other replicas`);
+  say(`${node.name}: repaired; fetched ${healed} ${healed === 1 ? 'record' : 'records'} from other replicas`);
 }
 
 export const compactCommand = withExamples(
@@ -168,6 +168,6 @@ async function compactNode(node: InspectedNode): Promise<void> {
   const before = await ask(node, 'GET /debug/persist');
   const after = await runJob(node, 'compact');
   say(
-    `${node.name}: the log takes ${formatBytes(after.wal_bytes)}, previously ${formatBytes(before.wal_bytes)}`,
+    `${node.name}: the log size is now ${formatBytes(after.wal_bytes)}, previously ${formatBytes(before.wal_bytes)}`,
   );
 }

@@ -36,7 +36,7 @@ export const userCommand = withExamples(
     .description('add, remove or list users; without users, authentication is off')
     .addCommand(
       new Command('add')
-        .description('add a user; its password is asked for, or read from the standard input')
+        .description('add a user; prompts for the password, or reads it from standard input')
         .argument('<name>', `the user; "${defaultUser}" is the user for Redis AUTH without a user name`)
         .option('--read <prefix>', 'may read keys with this prefix; can be repeated', several, [])
         .option('--write <prefix>', 'may read and write keys with this prefix; can be repeated', several, [])
@@ -48,23 +48,23 @@ export const userCommand = withExamples(
         )
         .option('--monitor', 'may read the metrics of the nodes: /metrics, status')
         .option('--admin', 'may do everything')
-        .option('--token', 'make a token instead of a password, for a program')
+        .option('--token', 'generate a token instead of setting a password; intended for programs')
         .option('--no-password', `only for "${defaultUser}": grant these rights to unauthenticated clients`)
-        .option('--replace', 'replace the user of this name')
-        .option('-c, --into <file>', 'the nodes of the cluster', defaultConfigPath)
+        .option('--replace', 'replace an existing user with the same name')
+        .option('-c, --into <file>', 'the nodes file', defaultConfigPath)
         .action(add),
     )
     .addCommand(
       new Command('remove')
         .description('remove a user; takes effect within seconds')
         .argument('<name>')
-        .option('-c, --from <file>', 'the nodes of the cluster', defaultConfigPath)
+        .option('-c, --from <file>', 'the nodes file', defaultConfigPath)
         .action(remove),
     )
     .addCommand(
       new Command('list')
         .description('list the users and what they may do')
-        .option('-c, --from <file>', 'the nodes of the cluster', defaultConfigPath)
+        .option('-c, --from <file>', 'the nodes file', defaultConfigPath)
         .action(list),
     ),
   [
@@ -81,12 +81,12 @@ async function add(given: string, options: AddOptions): Promise<void> {
   const { read, write, channels, monitor = false, admin = false, into } = options;
   if (read.length + write.length + channels.length === 0 && !monitor && !admin) {
     throw new UsageFailure(
-      `Say what ${name} may do, with --read, --write, --channels, --monitor or --admin.`,
+      `Specify the permissions of ${name} with --read, --write, --channels, --monitor or --admin.`,
     );
   }
   const refuseTwice = ({ users, path }: StoredUsers): void => {
     if (!users.has(name) || options.replace === true) return;
-    throw new CommandFailure(`${path} has a user ${name} already: give --replace, or another name.`);
+    throw new CommandFailure(`${path} already has a user ${name}: pass --replace, or choose another name.`);
   };
   const stored = await readUsers(into);
   refuseTwice(stored);
@@ -106,12 +106,14 @@ async function add(given: string, options: AddOptions): Promise<void> {
   });
   if (token !== undefined) say(token);
   remark(
-    `${name} is in ${stored.path}. Running nodes reload the file within seconds; copy it to the other machines.`,
+    `${name} was saved to ${stored.path}. Running nodes reload the file within seconds; copy it to the other machines.`,
   );
   if (![...users.values()].some((other) => other.admin === true)) {
     const place = into === defaultConfigPath ? [] : ['--into', into];
     const command = printedCommand('user', 'add', 'ops', '--admin', ...place);
-    remark(`Nobody is an admin yet. Maintenance commands and the console need one: ${command}`);
+    remark(
+      `There is no admin user yet, but maintenance commands and the console require one. To add one: ${command}`,
+    );
   }
 }
 
@@ -123,7 +125,9 @@ async function secretOf(
   if (token !== undefined) return { token: tokenHashOf(token) };
   if (password) return { password: (await hashPassword(await passwordFor(name))).text };
   if (name === defaultUser) return {};
-  throw new UsageFailure(`--no-password is for "${defaultUser}" alone, the user of unauthenticated clients.`);
+  throw new UsageFailure(
+    `--no-password is allowed only for "${defaultUser}", the user of unauthenticated clients.`,
+  );
 }
 
 async function passwordFor(name: string): Promise<string> {
@@ -137,12 +141,13 @@ async function passwordFor(name: string): Promise<string> {
 
 async function typedTwice(name: string): Promise<string> {
   const password = await askSecretly(`Password for ${name}: `);
-  if ((await askSecretly('Once more: ')) === password) return password;
+  if ((await askSecretly('Retype password: ')) === password) return password;
   throw new CommandFailure('The passwords do not match; nothing was changed.');
 }
 
 async function pipedPassword(): Promise<string> {
-  if (fstatSync(process.stdin.fd).isDirectory()) throw new UsageFailure('The standard input is a folder.');
+  if (fstatSync(process.stdin.fd).isDirectory())
+    throw new UsageFailure('Cannot read the password: standard input is a directory.');
   const bytes = await buffer(process.stdin);
   try {
     return decodeWrittenText(bytes).replace(/\r?\n$/, '');
@@ -158,8 +163,8 @@ async function remove(given: string, { from }: { readonly from: string }): Promi
     if (!others.delete(name)) throw new CommandFailure(`${path} has no user ${name}.`);
     if (others.size > 0) return others;
     throw new CommandFailure(
-      `${name} is the last user, and without users everybody may do everything. ` +
-        `If you want that, take "users" out of ${from} and restart the nodes.`,
+      `${name} is the last user, and removing it would disable authentication. ` +
+        `To disable it, delete "users" from ${from} and restart the nodes.`,
     );
   });
   remark(`${name} was removed. Running nodes reload the file within seconds; copy it to the other machines.`);
@@ -168,7 +173,7 @@ async function remove(given: string, { from }: { readonly from: string }): Promi
 async function list({ from }: { readonly from: string }): Promise<void> {
   const { users, path } = await readUsers(from);
   if (users.size === 0) {
-    remark(`${path} has no users: everybody who reaches a node may do everything.`);
+    remark(`${path} has no users: anyone who can connect to a node has full access.`);
     return;
   }
   const rows = [...users].map(

@@ -1,4 +1,4 @@
-/** `mini-dynamo why <key>`: shows the version of a key on each replica, how it got there, and pending hints. */
+/** `mini-dynamo why <key>`: shows which version of a key each replica has, how the replica received it, and any pending hints. */
 
 import { chooseNode, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import { withExamples } from '../options/command-options.ts';
@@ -12,7 +12,7 @@ interface WhyOptions extends ClientOptions {
 
 export const whyCommand = withExamples(
   clientCommand('why')
-    .description('show the version of a key on each replica, how it got there, and pending hints')
+    .description("show each replica's version of a key, how the replica received it, and any pending hints")
     .argument('<key>', 'the key, as UTF-8')
     .option('--json', 'print the reply of the node as JSON')
     .action(why),

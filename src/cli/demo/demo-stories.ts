@@ -1,8 +1,8 @@
 /**
- * The failure scenarios ("stories") of `mini-dynamo demo`. They run against real node processes, which they kill and restart.
+ * The failure scenarios ("stories") of `mini-dynamo demo`. They kill and restart real node processes.
  *
- * Each story is a list of steps. A step verifies its description before it prints the ✔. It waits for a condition, with a
- * timeout, and never for a fixed time.
+ * Each story is a list of steps. A step checks the statement that it prints, and marks it with ✔ only if it holds. Steps poll for a
+ * condition with a timeout; they never sleep for a fixed time.
  */
 
 import { hasStatus, statusText } from '../../program/api-client/key-client.ts';
@@ -10,9 +10,9 @@ import { expect, type Steps } from './steps.ts';
 import type { ThrowawayCluster } from '../../testing/throwaway-cluster.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
-/** Longest wait for hints to be written or delivered, which usually takes seconds. */
+/** Maximum wait for hinted handoff or repair, which usually takes seconds. */
 const healBoundMs = 30_000;
-/** The number of missed writes in the third story of the Go demo. */
+/** The number of writes that n3 misses while it is down. The original Go implementation's demo uses the same number. */
 const missedWrites = 51;
 const keptKeys = 100;
 
@@ -20,7 +20,7 @@ export interface Story {
   readonly title: string;
   /** False if the story needs a cluster with hinted handoff turned off. */
   readonly hints?: false;
-  /** Stops at the first step that fails and resolves to false. */
+  /** Runs the steps. Resolves to false as soon as a step fails. */
   readonly tell: (cluster: ThrowawayCluster, steps: Steps) => Promise<boolean>;
 }
 
@@ -28,7 +28,7 @@ export const stories: readonly Story[] = [
   { title: '1. A write while a node is dead reaches that node later', tell: tellHandoff },
   { title: '2. A deleted key does not come back', tell: tellDelete },
   {
-    title: `3. A node that missed ${missedWrites} writes catches up although nobody reads`,
+    title: `3. A node that missed ${missedWrites} writes catches up without any client reads`,
     tell: tellCatchUp,
   },
   { title: '4. A restart keeps the data, after a clean stop and after a power cut', tell: tellRestart },
@@ -51,14 +51,11 @@ async function inOrder(steps: Steps, list: readonly Step[]): Promise<boolean> {
 function tellHandoff(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> {
   const key = 'story-1';
   return inOrder(steps, [
-    [
-      'no node keeps a hint for another',
-      () => expectHints(cluster, ['n1', 'n2', 'n3'], (count) => count === 0),
-    ],
+    ['no node stores any hints', () => expectHints(cluster, ['n1', 'n2', 'n3'], (count) => count === 0)],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
     ['a write is still acknowledged', () => putAt(cluster, 'n1', key, 'written without n2')],
     [
-      'another node keeps a hint for n2: the hint count rises',
+      'another node stores a hint for n2: the hint count rises',
       () => expectHints(cluster, ['n1', 'n3'], (count) => count > 0),
     ],
     ['n2 is started again', () => started(cluster, 'n2')],
@@ -67,7 +64,7 @@ function tellHandoff(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
       () => expectHints(cluster, ['n1', 'n3'], (count) => count === 0),
     ],
     [
-      'n2 has the record on its own disk (its /internal/get asks no other node)',
+      'n2 has the record on its own disk (read with /internal/get, which contacts no other node)',
       () => expectLocal(cluster, 'n2', key, 'written without n2'),
     ],
   ]);
@@ -79,7 +76,7 @@ function tellDelete(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> {
     ['a key is written', () => putAt(cluster, 'n1', key, 'old value')],
     ['n2 has it on its own disk', () => expectLocal(cluster, 'n2', key, 'old value')],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
-    ['the key is deleted while n2 is away', () => deleteAt(cluster, 'n1', key)],
+    ['the key is deleted while n2 is down', () => deleteAt(cluster, 'n1', key)],
     ['n2, which still has the old value, is started again', () => cluster.start('n2')],
     ['no node ever returns the old value while n2 learns of the delete', () => neverReads(cluster, key)],
     ['n2 has the tombstone on its own disk', () => expectTombstone(cluster, 'n2', key)],
@@ -92,7 +89,7 @@ function tellCatchUp(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
   return inOrder(steps, [
     ['n3 is killed (SIGKILL)', () => cluster.kill('n3')],
     [
-      `${missedWrites} keys are written while n3 is away`,
+      `${missedWrites} keys are written while n3 is down`,
       async () => {
         for (const key of keys) await putAt(cluster, 'n1', key, `value of ${key}`);
       },
@@ -113,13 +110,13 @@ function tellCatchUpWithoutHints(cluster: ThrowawayCluster, steps: Steps): Promi
   return inOrder(steps, [
     ['n3 is killed (SIGKILL)', () => cluster.kill('n3')],
     [
-      `${missedWrites} keys are written while n3 is away, and one is deleted`,
+      `${missedWrites} keys are written while n3 is down, and one is deleted`,
       async () => {
         for (const key of keys) await putAt(cluster, 'n1', key, `value of ${key}`);
         await deleteAt(cluster, 'n1', 'story-5-1');
       },
     ],
-    ['nobody keeps a hint', () => expectHints(cluster, ['n1', 'n2'], (count) => count === 0)],
+    ['no node stores a hint', () => expectHints(cluster, ['n1', 'n2'], (count) => count === 0)],
     ['n3 is started again', () => started(cluster, 'n3')],
     [
       `n3 has fetched all ${missedWrites} from the others, although no client read them`,
@@ -147,7 +144,7 @@ function tellRestart(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
         const outcomes = await Promise.all(cluster.ids.map((id) => cluster.stop(id)));
         expect(
           outcomes.every((outcome) => outcome === 'ended'),
-          `the outcomes were: ${outcomes.join(', ')}`,
+          `expected all nodes to exit cleanly, but the outcomes were: ${outcomes.join(', ')}`,
         );
       },
     ],
@@ -170,24 +167,24 @@ async function started(cluster: ThrowawayCluster, ...ids: readonly string[]): Pr
 
 async function putAt(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
   const reply = await cluster.client(id).put(key, value);
-  expect(hasStatus(reply, 204), `PUT ${key} at ${id} answered ${statusText(reply)}`);
+  expect(hasStatus(reply, 204), `PUT ${key} at ${id} returned ${statusText(reply)}`);
 }
 
 async function deleteAt(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
   const reply = await cluster.client(id).delete(key);
-  expect(hasStatus(reply, 204), `DELETE ${key} at ${id} answered ${statusText(reply)}`);
+  expect(hasStatus(reply, 204), `DELETE ${key} at ${id} returned ${statusText(reply)}`);
 }
 
 async function expectRead(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
   const reply = await cluster.client(id).get(key);
-  expect(hasStatus(reply, 200), `GET ${key} at ${id} answered ${statusText(reply)}`);
+  expect(hasStatus(reply, 200), `GET ${key} at ${id} returned ${statusText(reply)}`);
   expect(
     reply.body.toString() === value,
-    `GET ${key} at ${id} read ${JSON.stringify(reply.body.toString())}`,
+    `GET ${key} at ${id} returned the wrong value: ${JSON.stringify(reply.body.toString())}`,
   );
 }
 
-/** Waits until the total number of hints on these nodes fulfils a condition. */
+/** Waits until the total number of hints on the nodes in `ids` satisfies `condition`. */
 async function expectHints(
   cluster: ThrowawayCluster,
   ids: readonly string[],
@@ -202,7 +199,7 @@ async function expectHints(
     },
     { boundMs: healBoundMs },
   );
-  expect(fulfilled, `${ids.join(' and ')} still keep ${count} hints after ${healBoundMs / 1000} s`);
+  expect(fulfilled, `the hint count on ${ids.join(' and ')} is still ${count} after ${healBoundMs / 1000} s`);
 }
 
 async function expectLocal(cluster: ThrowawayCluster, id: string, key: string, value: string): Promise<void> {
@@ -216,7 +213,10 @@ async function expectLocal(cluster: ThrowawayCluster, id: string, key: string, v
     },
     { boundMs: healBoundMs },
   );
-  expect(found, `${id} has ${JSON.stringify(seen)} under ${key} after ${healBoundMs / 1000} s`);
+  expect(
+    found,
+    `expected the value of ${key} on ${id} within ${healBoundMs / 1000} s, but found ${JSON.stringify(seen)}`,
+  );
 }
 
 async function expectTombstone(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
@@ -228,10 +228,13 @@ async function expectTombstone(cluster: ThrowawayCluster, id: string, key: strin
     },
     { boundMs: healBoundMs },
   );
-  expect(found, `${id} has a ${seen} under ${key} after ${healBoundMs / 1000} s`);
+  expect(
+    found,
+    `expected a tombstone for ${key} on ${id} within ${healBoundMs / 1000} s, but found: ${seen}`,
+  );
 }
 
-/** Reads at every node, again and again, until n2 has the tombstone; the value must never appear. */
+/** Reads the key from every node repeatedly until n2 has the tombstone. Fails if any read returns the deleted value. */
 async function neverReads(cluster: ThrowawayCluster, key: string): Promise<void> {
   let reads = 0;
   const answered = new Set<string>();
@@ -239,10 +242,10 @@ async function neverReads(cluster: ThrowawayCluster, key: string): Promise<void>
     async () => {
       for (const id of cluster.ids) {
         const reply = await cluster.client(id).get(key);
-        // A node that has just started may not have found the others yet, and answers 503.
+        // A node that has just started replies with 503 until it has connected to its peers.
         if (hasStatus(reply, 503)) continue;
         answered.add(id);
-        expect(hasStatus(reply, 404), `GET ${key} at ${id} answered ${statusText(reply)}`);
+        expect(hasStatus(reply, 404), `GET ${key} at ${id} returned ${statusText(reply)}`);
         reads += 1;
       }
       if (answered.size < cluster.ids.length) return false;

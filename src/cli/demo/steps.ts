@@ -1,9 +1,9 @@
-/** The steps that `smoke` and `demo` run. Each step checks a claim, and prints it with ✔ or ✘. */
+/** The step runner of the `smoke` and `demo` commands. Each step checks a statement, and prints it with ✔ or ✘. */
 
 import { errorMessageOf } from '../../core/errors.ts';
 import { say } from '../../program/terminal.ts';
 
-/** Thrown when the claim of a step is false; the message is the reason. */
+/** Thrown when a step's check fails. The message gives the reason. */
 class StepFailure extends Error {
   constructor(reason: string) {
     super(reason);

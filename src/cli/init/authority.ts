@@ -1,6 +1,6 @@
 /**
- * A certificate authority for one cluster. The program `openssl` (1.1.1 or later, or LibreSSL) does the signing. It gets a complete
- * configuration, so the machine's defaults don't matter.
+ * A certificate authority for one cluster. Certificates are signed by running `openssl` (1.1.1 or later, or LibreSSL). Each call passes a
+ * complete configuration file, so the system's OpenSSL defaults have no effect.
  */
 
 import { execFile } from 'node:child_process';
@@ -26,7 +26,7 @@ export interface KeyPair {
 
 export async function createAuthority(clusterName: string): Promise<KeyPair> {
   const key = newKey();
-  // The organization keeps the subject distinct from the subject of a node that is named like the cluster.
+  // The `O` field keeps the CA's subject distinct from a node's subject, even if the node has the same name as the cluster.
   const config = configOf(`O = mini-dynamo\nCN = ${clusterName}`, [
     'basicConstraints = critical, CA:TRUE',
     'keyUsage = critical, keyCertSign, cRLSign',
@@ -37,7 +37,7 @@ export async function createAuthority(clusterName: string): Promise<KeyPair> {
   return { cert, key };
 }
 
-/** A certificate with a new key, valid for a node as server and as client. `names` are host names and IP addresses. */
+/** Generates a key and issues a node certificate for both server and client use. `names` are its host names and IP addresses. */
 export async function issueCertificate(
   authority: KeyPair,
   id: string,
@@ -81,7 +81,7 @@ function signing(days: number): string {
   return `-extensions added -sha256 -days ${days} -set_serial 0x${randomBytes(16).toString('hex')}`;
 }
 
-/** Runs commands in a private folder with these files, and resolves to the output of the last one. */
+/** Writes `files` to a private temporary folder and runs the `openssl` commands there. Resolves to the last command's output. */
 async function openssl(
   files: Readonly<Record<string, string>>,
   commands: readonly string[],
@@ -95,8 +95,10 @@ async function openssl(
       const running = promisify(execFile)('openssl', command.split(' '), { cwd: folder });
       ({ stdout: output } = await running.catch((error: unknown) => {
         const isMissing = errnoOf(error) === 'ENOENT';
-        const reason = isMissing ? 'install the program openssl.' : errorMessageOf(error).trim();
-        throw new CommandFailure(`No certificate can be made: ${reason}`, { cause: error });
+        const reason = isMissing
+          ? 'openssl was not found. Install it and try again.'
+          : errorMessageOf(error).trim();
+        throw new CommandFailure(`Cannot create a certificate: ${reason}`, { cause: error });
       }));
     }
     return output;

@@ -74,10 +74,13 @@ test('init never overwrites, and a refused call writes nothing', { skip }, async
     createCluster(folder, { clusterName: 'shop', machines: parseMachines(['x=10.0.0.9']), hosts: [] }),
     /never overwrites/,
   );
-  await assert.rejects(add('d=10.0.0.4', 'a=10.0.0.1'), /a exists, and init never overwrites/);
+  await assert.rejects(add('d=10.0.0.4', 'a=10.0.0.1'), /a already exists, and init never overwrites/);
   await assert.rejects(add('a=10.0.0.9'), /The other machines know a as 10\.0\.0\.1:9001/);
   await assert.rejects(add('d=10.0.0.1'), /10\.0\.0\.1:9001/);
-  await assert.rejects(renewCertificates(folder, ['a', 'x'], []), /no folder of x; it has a, b, c/);
+  await assert.rejects(
+    renewCertificates(folder, ['a', 'x'], []),
+    /no folder for x\. Machines found: a, b, c/,
+  );
   await assert.rejects(addMachines(join(folder, 'a'), three, []), /has no ca\.key/);
   assert.deepEqual(filesIn(folder), before);
 });

@@ -1,7 +1,7 @@
 /**
- * The folder that `init` writes. Files are only ever created: a renewal moves the former certificates aside.
+ * The folder that `init` writes. Files are never overwritten: a renewal moves the old certificates to a subfolder.
  *
- *   ca.key                           the CA's private key, which is in no machine's folder
+ *   ca.key                           the CA's private key, never copied to a machine
  *   ca.crt, nodes.json, users.json   for commands that run in this folder, and for machines that are added
  *   admin.env, app.token, monitor.token
  *   <machine>/                       everything that this machine needs, with install.sh
@@ -29,11 +29,11 @@ import type { Machine } from './machines.ts';
 /** File contents, keyed by their paths relative to the folder. */
 type Files = Readonly<Record<string, string>>;
 
-/** The files of which each machine gets a copy. */
+/** The files that are copied into every machine's folder. */
 type SharedFiles = Readonly<Record<'nodes.json' | 'users.json' | 'ca.crt' | 'admin.env', string>>;
 
 const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
-/** Enough for dozens of machines; the number can't change later. */
+/** The minimum partition count. It is enough for dozens of machines, because the count cannot be changed later. */
 const partitionsMin = 256;
 const partitionsOfMachine = 32;
 
@@ -113,8 +113,8 @@ export async function addMachines(
 }
 
 /**
- * Issues new keys and certificates for the named machines (default: all), keeping their subject alternative names. Resolves to the
- * machines.
+ * Issues new keys and certificates for the named machines (default: all), keeping their subject alternative names. Resolves to the machines
+ * whose certificates were renewed.
  */
 export async function renewCertificates(
   folder: string,
@@ -126,7 +126,7 @@ export async function renewCertificates(
   const unknown = names.find((name) => !present.includes(name));
   if (unknown !== undefined || present.length === 0) {
     throw new UsageFailure(
-      `${folder} has no folder of ${unknown ?? 'any machine'}; it has ${present.join(', ') || 'none'}.`,
+      `${folder} has no folder for ${unknown ?? 'any machine'}. Machines found: ${present.join(', ') || 'none'}.`,
     );
   }
   const chosen = names.length === 0 ? present : [...new Set(names)];
@@ -159,7 +159,7 @@ async function machineFiles(
   const { shared, authority, hosts, through } = options;
   const serve = [
     `--id ${name}`,
-    // On the machine itself, its name often resolves to a loopback address.
+    // A machine's own host name often resolves to a loopback address, so listen on all interfaces.
     ...(isIP(address.host) === 0 ? [`--listen :${address.port}`] : []),
     ...(through === undefined ? [] : [`--join ${formatAddress(through)}`]),
   ];
@@ -224,8 +224,8 @@ function listText(entries: readonly unknown[]): string {
 }
 
 /**
- * Whether the nodes file lists the machine. The other machines would keep connecting to the listed address, so a different address
- * is refused.
+ * Whether the nodes file lists the machine. Throws `UsageFailure` if it is listed with a different address, because the other machines
+ * would keep connecting to the old address.
  */
 function isKnown({ name, address }: Machine, listed: readonly Machine[]): boolean {
   const known = listed.find((other) => other.name === name);
@@ -242,7 +242,7 @@ async function machinesIn(folder: string): Promise<readonly string[]> {
   return (await readdir(folder)).filter((name) => existsSync(join(folder, name, `${name}.crt`))).toSorted();
 }
 
-/** The subject alternative names that all machines' certificates share, such as that of a load balancer. */
+/** The subject alternative names that appear in every machine's certificate, such as a load balancer's host name. */
 async function commonNames(folder: string, machines: readonly string[]): Promise<readonly string[]> {
   const names = await Promise.all(
     machines.map(async (name) => namesIn(await read(folder, `${name}/${name}.crt`))),
@@ -253,33 +253,33 @@ async function commonNames(folder: string, machines: readonly string[]): Promise
 
 async function readAuthority(folder: string): Promise<KeyPair> {
   if (!existsSync(join(folder, 'ca.key'))) {
-    throw new UsageFailure(`${folder} has no ca.key: name the folder that init wrote for this cluster.`);
+    throw new UsageFailure(`${folder} has no ca.key: specify the folder that init created for this cluster.`);
   }
   const authority = { cert: await read(folder, 'ca.crt'), key: await read(folder, 'ca.key') };
   const { validTo } = new X509Certificate(authority.cert);
   if (Date.parse(validTo) > Date.now()) return authority;
   throw new UsageFailure(
-    `The CA certificate in ${folder} expired on ${validTo}, so nobody would accept its certificates.`,
+    `The CA certificate in ${folder} expired on ${validTo}, so any certificate that it signs would be rejected.`,
   );
 }
 
 async function read(folder: string, path: string): Promise<string> {
   try {
-    // Git and editors on Windows change line ends, and a shell would treat the carriage return as part of a command.
+    // Git and editors on Windows may convert line endings to CRLF, and a shell would treat the CR as part of a command.
     return (await readFile(join(folder, path), 'utf8')).replaceAll('\r\n', '\n');
   } catch (error) {
     throw new UsageFailure(`${join(folder, path)} cannot be read: ${reasonOf(error)}`);
   }
 }
 
-/** Writes files that only this user can read. Throws `UsageFailure`, with nothing written, if one of them or its folder exists. */
+/** Writes `files` with owner-only permissions. Throws `UsageFailure` before writing anything if a file or machine folder already exists. */
 async function create(folder: string, files: Files): Promise<void> {
   const taken = Object.keys(files)
     .map((path) => join(folder, path.split('/')[0] ?? ''))
     .find((path) => existsSync(path));
   if (taken !== undefined) {
     throw new UsageFailure(
-      `${taken} exists, and init never overwrites. Use --add for another machine, --renew for new certificates, or remove it.`,
+      `${taken} already exists, and init never overwrites files. Remove it, or use --add to add a machine or --renew to renew certificates.`,
     );
   }
   for (const [path, text] of Object.entries(files)) {

@@ -27,7 +27,7 @@ test('a wrong machine is refused with the cause', () => {
   assert.throws(() => read('10.0.0.1'), /has no name: write store-1=10\.0\.0\.1/);
   assert.throws(() => read('a=10.0.0.1', 'A=10.0.0.2'), /A is named twice/);
   assert.throws(() => read('a=0.0.0.0'), /an address that other nodes can connect to/);
-  assert.throws(() => read('../a=10.0.0.1'), /a name has 1 to 63 letters/);
+  assert.throws(() => read('../a=10.0.0.1'), /the name must have 1 to 63 letters/);
   assert.throws(() => read('a=$(id)'), /the address must be/);
   assert.throws(() => parseHost('a,DNS:b'), /is not a host name/);
 });

@@ -6,17 +6,17 @@ import { parseAddress, type Address } from '../../program/address.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 
 const defaultPort = 9001;
-/** Names become folders, file names and arguments in the systemd unit, so characters that need quoting are not allowed. */
+/** Machine names are used in paths and as arguments in the systemd unit, so they must not contain characters that need quoting. */
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$/;
 const hostPattern = /^[a-z0-9_:][a-z0-9._:-]*$/;
 
 export interface Machine {
-  /** The id of its node. */
+  /** The machine's name, which is also its node id. */
   readonly name: string;
   readonly address: Address;
 }
 
-/** Throws `UsageFailure`. Commas between machines are allowed. */
+/** Parses the machine arguments, which may also be comma-separated. Throws `UsageFailure` for an invalid or duplicate machine. */
 export function parseMachines(words: readonly string[]): readonly Machine[] {
   const machines = words
     .flatMap((word) => word.split(/[\s,]+/))
@@ -25,7 +25,7 @@ export function parseMachines(words: readonly string[]): readonly Machine[] {
   const names = machines.map(({ name }) => name.toLowerCase());
   const repeated = machines.find((_, index) => names.indexOf(names[index] ?? '') !== index);
   if (repeated !== undefined)
-    throw new UsageFailure(`${repeated.name} is named twice: each machine needs a name of its own.`);
+    throw new UsageFailure(`${repeated.name} is named twice: machine names must be unique.`);
   return machines;
 }
 
@@ -51,7 +51,7 @@ function parseMachine(word: string): Machine {
   const name = at < 0 ? (address.host.split('.')[0] ?? '') : word.slice(0, at);
   if (!namePattern.test(name)) {
     throw new UsageFailure(
-      `${word}: a name has 1 to 63 letters, digits, "_" or "-", and begins with a letter or digit.`,
+      `${word}: the name must have 1 to 63 letters, digits, "_" or "-", and begin with a letter or digit.`,
     );
   }
   return { name, address };

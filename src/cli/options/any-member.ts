@@ -1,7 +1,7 @@
 /**
- * Sends cluster requests to any member, and fails over to another member if the first is down.
+ * Sends cluster administration requests to any member, and fails over to the next member if one is down.
  *
- * A POST that may have arrived is not sent again: another member would refuse it, or do it twice.
+ * A POST that may have been received is not retried, because the next member would either reject it or apply it a second time.
  */
 
 import { parseRecord } from '../../core/ring/cluster-record-text.ts';
@@ -15,16 +15,16 @@ import type { AnswerTo, RouteName } from '../../program/api-client/routes.ts';
 
 export class AnyMember {
   readonly #file: FileNodes;
-  /** The member that answered last comes first. */
+  /** The addresses to try, in order. The member that replied most recently is first. */
   #addresses: readonly Address[];
 
-  /** `first` are the addresses to try until the member list is known. */
+  /** `first` lists the addresses to try until the membership is known. */
   constructor(first: readonly Address[], file: FileNodes) {
     this.#addresses = first;
     this.#file = file;
   }
 
-  /** The members and their state. Later requests may go to any of them. */
+  /** Fetches the members and their state, and remembers their addresses for later failover. */
   async cluster(): Promise<{ readonly page: ClusterPage; readonly nodes: readonly ClusterNode[] }> {
     const page = await this.ask('GET /cluster');
     const nodes = nodesFromHere(parseRecord(JSON.stringify(page.record)).members, this.#file);
@@ -36,7 +36,7 @@ export class AnyMember {
     return { page, nodes };
   }
 
-  /** Throws `CommandFailure` if no member answers, or with the reason if one refuses. */
+  /** Sends a request and returns the reply. Throws `CommandFailure` if no member responds, or if a member rejects the request. */
   async ask<Name extends RouteName>(route: Name, body?: unknown): Promise<AnswerTo<Name>> {
     const silent: string[] = [];
     for (const address of this.#addresses) {

@@ -1,8 +1,8 @@
 /**
- * Chooses a node for `put`, `get`, `delete` and `why`, sends the request and reports refusals.
+ * Chooses a node for `put`, `get`, `delete` and `why`, sends the request and reports errors.
  *
- * Any node can coordinate, so the command takes the first node in the nodes file that answers a probe. The probe comes first
- * because a write is never sent twice: a silent node may have carried it out.
+ * Any node can coordinate a request, so the command uses the first node in the nodes file that responds to a probe. It probes first because
+ * it cannot retry a write on another node: a node that did not reply may still have applied the write.
  */
 
 import { Command } from 'commander';
@@ -30,19 +30,19 @@ export interface ClientOptions {
   readonly timeout?: number;
 }
 
-/** Longer than the nodes' own default, so that their report of a missed quorum arrives. */
+/** Longer than the nodes' default request timeout, so that a node's quorum error arrives before the client gives up. */
 const defaultTimeoutMs = 10_000;
 const timeoutMarginMs = 2_000;
 
-/** A command that asks one node, with the options that choose it. */
+/** Creates a command that contacts a single node, with the options that select the node. */
 export function askingCommand(name: string): Command {
   return withLogin(new Command(name))
-    .option('-c, --config <file>', 'the nodes of the cluster', defaultConfigPath)
-    .option('--node <id>', 'ask this node instead of the first that answers')
-    .option('--addr <host:port>', 'ask the node at this address, without a nodes file', parseNodeAddress);
+    .option('-c, --config <file>', 'the nodes file', defaultConfigPath)
+    .option('--node <id>', 'contact this node instead of the first node that responds')
+    .option('--addr <host:port>', 'contact the node at this address, without a nodes file', parseNodeAddress);
 }
 
-/** A command about one key, with a request timeout. */
+/** Creates a command that operates on one key. It also accepts `--timeout`. */
 export function clientCommand(name: string): Command {
   return askingCommand(name).option(
     '--timeout <ms>',
@@ -51,12 +51,12 @@ export function clientCommand(name: string): Command {
   );
 }
 
-/** The node to ask; throws `CommandFailure` when none answers. */
+/** Returns the address of the node to contact. Throws `CommandFailure` if no node responds. */
 export async function chooseNode(options: ClientOptions): Promise<Address> {
   if (options.addr !== undefined) return options.addr;
   const settings = await readNodesFileOrDefault(options.config);
   const candidates = options.node === undefined ? startedNodes(settings) : [nodeOf(settings, options.node)];
-  // `--node` may name a single worker; without it clients use the shared address.
+  // `--node` may name a single worker, so use its own address. Otherwise use the client address that a node's workers share.
   const addressOf = (node: ClusterNode): Address =>
     options.node === undefined ? clientAddressOf(node) : node.address;
   const probed = await firstAnswering(candidates.map(addressOf));

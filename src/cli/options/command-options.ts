@@ -10,13 +10,13 @@ import { defaultConfigPath, defaultDataRoot } from '../../config/nodes-file-choi
 /** A command for the local cluster, with `--config` and `--data-dir`. */
 export function clusterCommand(name: string): Command {
   return withPrivateFiles(new Command(name))
-    .option('-c, --config <file>', 'the nodes of the cluster', defaultConfigPath)
+    .option('-c, --config <file>', 'the nodes file', defaultConfigPath)
     .option('-d, --data-dir <folder>', 'where the nodes keep their data, one folder each', defaultDataRoot);
 }
 
 /**
- * Makes the files of the command, and of the nodes that it starts, private to the system user that runs it. The files hold all
- * values, so reading them would bypass the store's access control.
+ * Sets the umask so that only the current system user can read files created by the command or by the nodes that it starts. Anyone who can
+ * read the data files can bypass the store's access control.
  */
 export function withPrivateFiles(command: Command): Command {
   return command.hook('preAction', () => void process.umask(0o077));
@@ -38,7 +38,7 @@ export function waitOption(description: string, defaultMs: number): Option {
   return secondsOption('--wait', description, defaultMs);
 }
 
-/** An option that the user gives in seconds and the command gets in milliseconds. */
+/** Creates an option that is given in seconds and parsed to milliseconds. */
 export function secondsOption(name: string, description: string, defaultMs: number): Option {
   return new Option(`${name} <seconds>`, description)
     .argParser(parseSeconds)
@@ -49,7 +49,7 @@ export function secondsOption(name: string, description: string, defaultMs: numb
 function parseSeconds(text: string): number {
   const seconds = Number(text);
   if (!(seconds > 0 && seconds <= 86_400))
-    throw new InvalidArgumentError('Give seconds above 0, up to 86400.');
+    throw new InvalidArgumentError('It must be a number of seconds above 0 and at most 86400.');
   warnOfFraction(text, 86_400);
   return Math.round(seconds * 1000);
 }
@@ -74,18 +74,19 @@ export function parseHeaderText(text: string): string {
 /** Parses the weight of a member. */
 export function parseWeight(text: string): number {
   const value = Number(text);
-  if (!(value > 0 && value <= 1000)) throw new InvalidArgumentError('Give a number above 0, up to 1000.');
+  if (!(value > 0 && value <= 1000))
+    throw new InvalidArgumentError('It must be a number above 0 and at most 1000.');
   warnOfFraction(text, 1000);
   return value;
 }
 
-/** Warns that `2.000` is read as 2, not 2000. It can't be rejected, because scripts often print numbers with three decimals. */
+/** Warns that `2.000` is read as 2, not 2000. Such input is still accepted, because scripts often print numbers with three decimals. */
 function warnOfFraction(text: string, max: number): void {
   const warning = fractionWarning(text, max);
   if (warning !== undefined) remark(`Warning: ${warning}.`);
 }
 
-/** Parses the address of a running node, with `https://` before it for TLS. */
+/** Parses the address of a running node. An `https://` prefix selects TLS. */
 export function parseNodeAddress(text: string): Address {
   const [, scheme, address = ''] = /^(https?:\/\/)?(.*?)\/?$/is.exec(text) ?? [];
   const parsed = parseAddress(address);

@@ -1,4 +1,4 @@
-/** The options of commands that ask each node about itself, such as `health`, `status` and `repair`. */
+/** The options of commands that query each node's state, such as `health`, `status` and `repair`. */
 
 import { Command } from 'commander';
 
@@ -20,24 +20,26 @@ export interface InspectOptions {
 
 export function inspectCommand(name: string): Command {
   return withLogin(new Command(name))
-    .option('-c, --config <file>', 'the nodes of the cluster', defaultConfigPath)
+    .option('-c, --config <file>', 'the nodes file', defaultConfigPath)
     .option(
       '-d, --data-dir <folder>',
-      'where nodes of this machine keep their data, to find nodes that joined later',
+      'the data directory of the local nodes; used to find nodes that are not in the nodes file',
     )
-    .option('--addr <host:port>', 'only the node at this address, without a nodes file', parseNodeAddress);
+    .option(
+      '--addr <host:port>',
+      'contact only the node at this address, without a nodes file',
+      parseNodeAddress,
+    );
 }
 
-/**
- * Finds the members of the cluster, any of which may answer. Throws `CONFIG_INVALID` for a wrong nodes file.
- */
+/** Returns a client that sends requests to any reachable member. Throws `CONFIG_INVALID` if the nodes file is invalid. */
 export async function findMember({ config, dataDir, addr }: InspectOptions): Promise<AnyMember> {
   if (addr === undefined) return await memberOf(await readNodesFileOrDefault(config, dataDir));
   const { AnyMember } = await import('./any-member.ts');
   return new AnyMember([addr], { nodes: [], tls: undefined });
 }
 
-/** Imports its modules late: they take a while to load, and a health check does not need them. */
+/** Creates the client from a nodes file. Its modules are imported lazily, because they load slowly and `health` does not need them. */
 async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
   const { AnyMember } = await import('./any-member.ts');
   const { firstAnswering } = await import('../../program/api-client/node-choice.ts');
@@ -48,7 +50,9 @@ async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
   return new AnyMember([...new Set([...first, ...addresses])], settings);
 }
 
-/** The nodes with these ids, or all; throws `CONFIG_INVALID`. */
+/**
+ * Returns the nodes listed in `ids`, or all nodes if `ids` is empty. Throws `CONFIG_INVALID` for an unknown id or an invalid nodes file.
+ */
 export async function chooseNodes(
   ids: readonly string[],
   options: InspectOptions,

@@ -99,10 +99,7 @@ test('the compatibility level is shown, with the members that block a higher lev
   assert.equal(levelText(page(...members(2, 2))), 'The cluster has compatibility level 2.');
   const first = (...speaks: readonly (number | null)[]): string =>
     levelText({ ...page(...members(...speaks)), level: 1 });
-  assert.equal(
-    first(2, 1, null),
-    'The cluster has compatibility level 1. Level 2 needs an upgrade of n2, n3.',
-  );
+  assert.equal(first(2, 1, null), 'The cluster has compatibility level 1. To reach level 2, upgrade n2, n3.');
   assert.match(
     first(2, 2),
     /^The cluster has compatibility level 1, and all members support a higher one: run mini-dynamo upgrade /,
@@ -159,6 +156,6 @@ test('the text for a removed member says what happens if it returns', () => {
   const removed = [away, { ...away, id: 'n5', up: true, silent_ms: 5, to_hand_over: 1_200 }];
   assert.deepEqual(removedTexts({ ...page(), removed }), [
     'n4 was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.',
-    'n5 was removed, and is back: it hands over 1200 records, and then exits.',
+    'n5 was removed but is running again. It will hand over 1200 records and then exit.',
   ]);
 });

@@ -8,7 +8,7 @@ import type { ClusterPage, PlanPage } from '../../frontends/http/openapi/respons
 
 type Member = ClusterPage['members'][number];
 
-/** A line for each member. */
+/** Formats a table with one row per member. */
 export function membersTable({ members, changing }: ClusterPage): string {
   const hasZones = members.some(({ zone }) => zone !== '');
   const rows = members
@@ -26,17 +26,17 @@ export function membersTable({ members, changing }: ClusterPage): string {
   return formatTable([heading, ...rows], { numbers: ['WEIGHT', 'OWNS'] });
 }
 
-/** The compatibility level of the cluster, and what blocks a higher level. */
+/** Describes the cluster's compatibility level, and what is needed to raise it. */
 export function levelText({ level, members }: ClusterPage): string {
   const latest = Math.max(level, ...members.map(({ speaks }) => speaks ?? level));
   if (latest === level) return `The cluster has compatibility level ${level}.`;
   const behind = members.filter(({ speaks }) => (speaks ?? 0) <= level).map(({ id }) => id);
   return behind.length === 0
     ? `The cluster has compatibility level ${level}, and all members support a higher one: run mini-dynamo upgrade to finalize the upgrade.`
-    : `The cluster has compatibility level ${level}. Level ${latest} needs an upgrade of ${behind.join(', ')}.`;
+    : `The cluster has compatibility level ${level}. To reach level ${latest}, upgrade ${behind.join(', ')}.`;
 }
 
-/** Shows the cluster id, or why none is assigned yet; undefined at a compatibility level that has no cluster ids. */
+/** Shows the cluster id, or why none is assigned yet. Undefined if the cluster's compatibility level does not support cluster ids. */
 export function clusterIdText({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
   if (clusterId !== null) return `The cluster id is ${clusterId}.`;
   if (level < levelFor.clusterIds) return undefined;
@@ -44,14 +44,14 @@ export function clusterIdText({ cluster_id: clusterId, level, members }: Cluster
   return `The cluster gets its id once all members are up${down.length === 0 ? '' : `: start ${down.join(', ')}`}.`;
 }
 
-/** n10 comes after n9. */
+/** Compares ids in natural order, so that n10 sorts after n9. */
 function byId(left: { readonly id: string }, right: { readonly id: string }): number {
   return left.id.localeCompare(right.id, 'en', { numeric: true });
 }
 
 function stateOf(member: Member, members: readonly Member[], changing: boolean): string {
   const { id, heard_by: heardBy, silent_ms: silentMs, wish, owns, to_fetch: toFetch } = member;
-  // Members that are down report no heartbeats.
+  // Find the live members that receive no heartbeats from this member. Members that are down cannot report, so skip them.
   const deaf = members.filter((other) => other.id !== id && isAlive(other) && !heardBy.includes(other.id));
   const parts: string[] = [];
   if (!isAlive(member)) {
@@ -68,7 +68,7 @@ function stateOf(member: Member, members: readonly Member[], changing: boolean):
   return parts.join(', ');
 }
 
-/** Whether any member receives this member's heartbeats. The member that replies counts itself as up. */
+/** Whether any member receives heartbeats from the given member. The member that served the request always reports itself as up. */
 function isAlive({ up, heard_by: heardBy }: Member): boolean {
   return up || heardBy.length > 0;
 }
@@ -77,7 +77,7 @@ function isAlive({ up, heard_by: heardBy }: Member): boolean {
 export function removedTexts({ removed }: ClusterPage): readonly string[] {
   return removed.map(({ id, up, to_hand_over: left }) =>
     up
-      ? `${id} was removed, and is back: it hands over ${left ?? 'its'} records, and then exits.`
+      ? `${id} was removed but is running again. It will hand over ${left ?? 'its'} records and then exit.`
       : `${id} was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.`,
   );
 }
@@ -92,7 +92,7 @@ function wishText(wish: NonNullable<Member['wish']>): string {
   ].join(' and ');
 }
 
-/** The changes of a plan in one sentence: `n4 joins: 192 of 768 copies move, 1.2 GiB`. */
+/** Summarises a plan in one sentence, such as `n4 joins: 192 of 768 copies move, about 1.2 GiB`. */
 export function planSentence(plan: PlanPage): string {
   const { moving, copies, bytes } = plan;
   const size = bytes === null || bytes === 0 ? '' : `, about ${formatBytes(bytes)}`;
@@ -100,7 +100,7 @@ export function planSentence(plan: PlanPage): string {
   return `${what === '' ? '' : `${what}: `}${moving} of ${copies} copies move${size}`;
 }
 
-/** Whether applying this plan would change anything. */
+/** Whether the plan is empty, so that applying it would change nothing. */
 export function isEmptyPlan({ moving, members }: PlanPage): boolean {
   return moving === 0 && members.every(({ wish }) => wish === null);
 }
@@ -137,14 +137,14 @@ export function planTable({ members }: PlanPage): string {
   return formatTable([['NODE', 'OWNS', 'WILL OWN'], ...rows], { numbers: ['OWNS', 'WILL OWN'] });
 }
 
-/** Risks of applying a plan. */
+/** Returns warnings about the risks of applying a plan. */
 export function planWarnings({ endangered, crowded }: PlanPage): readonly string[] {
   return [
     ...(endangered.length === 0
       ? []
       : [
           `Writes may be lost in partitions ${namedPartitions(endangered)}: too few of their replicas can hand over their data. ` +
-            'Start the missing nodes, or apply it with --accept-loss.',
+            'Start the missing nodes, or apply the plan with --accept-loss.',
         ]),
     ...(crowded === 0
       ? []
@@ -155,7 +155,7 @@ export function planWarnings({ endangered, crowded }: PlanPage): readonly string
   ];
 }
 
-/** The progress of a change; empty when no change is in progress. */
+/** Describes the progress of a membership change; empty if none is in progress. */
 export function progressText({ changing, members }: ClusterPage): string {
   if (changing) {
     const fetching = members.filter(({ gains }) => gains > 0);

@@ -6,7 +6,7 @@ import type { AnswerTo } from '../../program/api-client/routes.ts';
 
 export type RegionsPage = AnswerTo<'GET /cluster/regions'>;
 
-/** A line for each region. `pages` are the answers of this region's nodes. */
+/** Formats a table with one row per region. `pages` holds one reply from each node of the local region. */
 export function regionsTable(pages: readonly RegionsPage[]): string {
   const [page] = pages;
   const { here = null, home = null, others = [] } = page ?? {};

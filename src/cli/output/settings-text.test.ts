@@ -21,7 +21,7 @@ function pageOf(
 }
 
 test('settings are shown with their source, and members shows only the cluster-wide settings', () => {
-  assert.equal(settingsText(cart), 'Keys under cart/ keep siblings, as the nodes files say.');
+  assert.equal(settingsText(cart), 'Keys under cart/ keep siblings, as set in the nodes files.');
   const agreed = 'as set cluster-wide, which overrides the nodes files.';
   assert.equal(settingsText(both), `Keys under cart/, profile/ (Redis: newest) keep siblings, ${agreed}`);
   assert.equal(settingsText(none), `No keys keep siblings, ${agreed}`);
@@ -70,8 +70,8 @@ test('each cache is shown with its size and its eviction cutoff', () => {
     { prefix: 'page:', bytes: 500_000, used_bytes: null, gone_before_ms: null },
   ];
   assert.deepEqual(cachesText({ caches }).split('\n'), [
-    'Keys under cache: take at most 2 GB together (now 1.93 GB); keys last used before 2026-12-20T11:08:39.169Z were evicted.',
-    'Keys under page: take at most 500 kB together.',
+    'Keys under cache: are limited to 2 GB in total (now 1.93 GB); keys last used before 2026-12-20T11:08:39.169Z were evicted.',
+    'Keys under page: are limited to 500 kB in total.',
   ]);
   assert.equal(cachesText({ caches: [] }), '');
 });

@@ -7,18 +7,18 @@ import type { AnswerTo } from '../../program/api-client/routes.ts';
 
 type Prefix = ClusterSettingsPage['settings']['siblings'][number];
 
-/** The settings, and where they come from. */
+/** Describes the settings, and whether they were set cluster-wide or come from the nodes files. */
 export function settingsText(page: ClusterSettingsPage): string {
-  const siblings = `${siblingsText(page)}, ${isAgreed(page) ? agreedText : 'as the nodes files say'}.`;
+  const siblings = `${siblingsText(page)}, ${isAgreed(page) ? agreedText : 'as set in the nodes files'}.`;
   return [siblings, ...groupsText(page), ...page.homes.map(homeText)].join('\n');
 }
 
-/** A line for the settings that are stored in the cluster record; empty if all settings come from nodes files. */
+/** Describes the settings that were set cluster-wide; empty if all settings come from the nodes files. */
 export function agreedSettingsText(page: ClusterSettingsPage): string {
   return isAgreed(page) ? `${siblingsText(page)}, ${agreedText}.` : '';
 }
 
-/** Explains what happens to keys that stop keeping siblings; empty if there are none. */
+/** Explains what happens to keys whose prefix was removed from the `siblings` setting; empty if no prefix was removed. */
 export function endedText(before: ClusterSettingsPage, now: ClusterSettingsPage): string {
   const kept = now.settings.siblings.map(prefixOf);
   const ended = before.settings.siblings
@@ -27,11 +27,11 @@ export function endedText(before: ClusterSettingsPage, now: ClusterSettingsPage)
   if (ended.length === 0) return '';
   return (
     `Keys under ${ended.join(', ')} have one value again. Reads return the newest sibling, and the next write ` +
-    'replaces all siblings. To merge them first, let the prefix keep siblings again.'
+    'replaces all siblings. To merge existing siblings first, add the prefix back to --siblings.'
   );
 }
 
-/** A line for each cache; empty if there are none. */
+/** Formats one line per cache (a key prefix with a size limit); empty if there are no caches. */
 export function cachesText({ caches }: Pick<AnswerTo<'GET /debug/persist'>, 'caches'>): string {
   return caches
     .map(({ prefix, bytes, used_bytes: used, gone_before_ms: goneMs }) => {
@@ -39,7 +39,7 @@ export function cachesText({ caches }: Pick<AnswerTo<'GET /debug/persist'>, 'cac
       const now = used === null ? '' : ` (now ${roundedSize(used)})`;
       const gone =
         goneMs === null ? '' : `; keys last used before ${new Date(goneMs).toISOString()} were evicted`;
-      return `${keys} take at most ${roundedSize(bytes)} together${now}${gone}.`;
+      return `${keys} are limited to ${roundedSize(bytes)} in total${now}${gone}.`;
     })
     .join('\n');
 }

@@ -39,9 +39,12 @@ test('a down member gets one piece of advice, to start or remove it, and no advi
 test('the advice never suggests removing a running member', () => {
   assert.match(
     adviceFor(member('n1', {}, 'n3'), member('n2'), member('n3')),
-    /^n3 runs, but is unreachable from n1: [^\n]*$/,
+    /^n3 is running, but is unreachable from n1: [^\n]*$/,
   );
-  assert.match(adviceFor(member('n1'), member('n2'), silent), /^The other nodes reach n3: [^\n]*$/);
+  assert.match(
+    adviceFor(member('n1'), member('n2'), silent),
+    /^Other nodes can reach n3, but this command cannot: [^\n]*$/,
+  );
   assert.match(adviceFor(silent), /^Start the nodes, or check the network/);
 });
 
@@ -49,7 +52,7 @@ test('each cause that blocks the tombstone floor, a restart or writes gets its o
   const tls = { mode: 'required', certificate_expires_ms: 1_000 };
   const cases: readonly (readonly [Partial<MemberState>, RegExp])[] = [
     [{ ring: { removed: ['n4', 'n4-2'] } }, /^n4 was removed.*: mini-dynamo remove n4$/],
-    [{ healthCode: 'DISK_FULL' }, /disk of n1 more space/],
+    [{ healthCode: 'DISK_FULL' }, /disk space on n1/],
     [{ healthCode: 'DISK_SLOW' }, /replace the disk/],
     [{ healthCode: 'CLOCK_BEHIND' }, /clock of n1/],
     [{ ae: rebuilding }, /mini-dynamo repair$/],
@@ -60,7 +63,7 @@ test('each cause that blocks the tombstone floor, a restart or writes gets its o
     [{ spare: { spare: false, possible: false, waiting_for: [] } }, /lower r or w/],
     [{ peers: { id: 'n1', tls, peers: [] } }, /Renew the certificates/],
     [{ load: { queued: 4 } }, /add nodes or workers/],
-    [{ floor: { partitions: [{ partition: 1, floor_ms: 0, reason: 'other' }] } }, /run status again/],
+    [{ floor: { partitions: [{ partition: 1, floor_ms: 0, reason: 'other' }] } }, /Run status again/],
   ];
   for (const [changes, expected] of cases) assert.match(adviceFor(member('n1', changes)), expected);
 });

@@ -1,16 +1,16 @@
 /**
- * The "What to do" section of `status`: an action for each problem that blocks a quorum, a safe restart, or the tombstone floor (the GC
- * watermark). The advice is derived from the fields of the debug pages, never from the wording of their messages.
+ * The "What to do" section of `status`. It suggests an action for each problem that blocks a quorum, a safe restart or tombstone garbage
+ * collection. The advice depends only on structured fields of the `/debug` replies, never on the wording of their messages.
  */
 
 import { certificateRemarks, type AntiEntropyPage } from '../../frontends/http/monitoring/status-summary.ts';
 import type { AnswerTo } from '../../program/api-client/routes.ts';
 import type { SpareAnswer } from '../../program/api-client/spare-check.ts';
 
-/** The state that one member reported; a page is undefined if the member did not return it. */
+/** The state that one member reported. A field is undefined if the member did not reply to the corresponding request. */
 export interface MemberState {
   readonly id: string;
-  /** The node of which the member is a worker, or else its id. */
+  /** The id of the member's node. It differs from `id` only if the member is one of several workers of a node. */
   readonly node: string;
   readonly isUp: boolean;
   /** The error code of `/health`; undefined for a healthy member. */
@@ -30,7 +30,7 @@ export interface MemberState {
 /** Formats a command line for the same cluster. */
 type Command = (...words: readonly string[]) => string;
 
-/** A sentence for each action, the most urgent first. */
+/** Returns one sentence per suggested action, the most urgent first. */
 export function statusAdvice(
   members: readonly MemberState[],
   command: Command,
@@ -38,12 +38,12 @@ export function statusAdvice(
 ): readonly string[] {
   const absent = absenceAdvice(members, command);
   const own = members.flatMap((member) => [...healthAdvice(member), ...upkeepAdvice(member, command, nowMs)]);
-  // Replicas can't be in sync before the absent members are back.
+  // Skip repair advice while members are unreachable, because replicas cannot converge until those members are back.
   const healing = absent.length > 0 ? [] : members.flatMap((member) => healingAdvice(member, command));
   const advice = [...new Set([...absent, ...own, ...healing])];
   if (advice.length > 0 || !members.some(isBlocked)) return advice;
   return [
-    'No lasting cause was found, so run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
+    'No persistent cause was found. Run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
   ];
 }
 
@@ -66,22 +66,22 @@ function absenceAdvice(members: readonly MemberState[], command: Command): reado
     const { isUp = false, node = id } = memberOf(id) ?? {};
     const deaf = unheard.filter((one) => one.id === id).map(({ by }) => by);
     if (deaf.length > 0 && (isUp || isHeard(id))) {
-      return `${id} runs, but is unreachable from ${deaf.join(', ')}: check the network and the certificates between them. Their logs have the reason.`;
+      return `${id} is running, but is unreachable from ${deaf.join(', ')}: check the network and the certificates between them. See their logs for the cause.`;
     }
     if (isHeard(id))
-      return `The other nodes reach ${id}: check the network and the certificates between this machine and ${id}.`;
+      return `Other nodes can reach ${id}, but this command cannot: check the network and the certificates between this machine and ${id}.`;
     if (!members.some((member) => member.isUp))
-      return 'Start the nodes, or check the network and the certificates between this machine and them.';
+      return 'Start the nodes, or check the network and the certificates between this machine and the nodes.';
     return `Start ${node}. If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
   });
 }
 
 function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
   if (healthCode === undefined) return [];
-  if (healthCode === 'DISK_FULL') return [`Give the disk of ${id} more space, or delete keys.`];
+  if (healthCode === 'DISK_FULL') return [`Add disk space on ${id}, or delete keys.`];
   if (healthCode === 'DISK_SLOW') return [`Move other programs off the disk of ${id}, or replace the disk.`];
   if (healthCode.startsWith('CLOCK')) return [`Correct the clock of ${id} (NTP).`];
-  return [`Read the log of ${id}, which has the cause of ${healthCode}.`];
+  return [`See the log of ${id} for the cause of ${healthCode}.`];
 }
 
 function upkeepAdvice(
@@ -90,7 +90,7 @@ function upkeepAdvice(
   nowMs: number,
 ): readonly string[] {
   const removed = ring?.removed ?? [];
-  // Workers are removed by the name of their node.
+  // `remove` accepts node ids, so skip a worker (such as `n1-2`) if its node is also in the list.
   const awaited = removed.filter(
     (one) => !removed.some((other) => one.replace(/-\d+$/, '') === other && other !== one),
   );
@@ -111,7 +111,7 @@ function upkeepAdvice(
       ? ['Renew the certificates: docs/operations/runbooks.md#rotate-certificates.']
       : []),
     ...((load?.queued ?? 0) > 0
-      ? [`If requests keep waiting at ${id}, add nodes or workers, or reduce the load.`]
+      ? [`If requests keep queueing at ${id}, add nodes or workers, or reduce the load.`]
       : []),
   ];
 }

@@ -1,4 +1,4 @@
-/** Formats the answer of `/debug/why` for people. */
+/** Formats the reply of `/debug/why` as human-readable text. */
 
 import type * as z from 'zod';
 
@@ -11,7 +11,7 @@ type Why = z.infer<typeof whySchema>;
 type Copy = Why['hints'][number] | NonNullable<Why['nodes'][number]['copy']>;
 type Node = Why['nodes'][number];
 
-/** The placement of the key, a line for each involved node and each hint, and a verdict. */
+/** Formats the key's placement, one line per relevant node and per hint, and a conclusion. */
 export function whyText(why: Why): string {
   const { token, partition, owners, fallbacks, newest, collection, hints } = why;
   const lines = [
@@ -21,7 +21,8 @@ export function whyText(why: Why): string {
   if (newest !== null) {
     const at = new Date(newest.ts).toISOString();
     const version = `${newest.ts}-${newest.counter}-${newest.actor}`;
-    const by = newest.actor === joinedActor ? 'merges writes up to' : `timestamped by ${newest.writer_id} at`;
+    const by =
+      newest.actor === joinedActor ? 'merged from writes up to' : `timestamped by ${newest.writer_id} at`;
     lines.push(`newest version ${version}, ${by} ${at}`);
   }
   if (collection !== undefined && collection !== null) {
@@ -38,7 +39,7 @@ export function whyText(why: Why): string {
   return lines.join('\n');
 }
 
-/** A line for each sibling, with the nodes that have it. */
+/** Formats one line per sibling, listing the nodes that store it. */
 function siblingLines({ nodes }: Why): string[] {
   const holders = new Map<string, string[]>();
   const lines = new Map<string, string>();
@@ -61,7 +62,7 @@ function isOfInterest(node: Node): boolean {
 
 function rowOf(node: Node): readonly string[] {
   const { id, role, copy } = node;
-  // A node that lost data can still show its copies, but a missing copy there does not count as "not found".
+  // A node that may have lost writes is not authoritative ("does not vouch"): its lack of a copy does not prove that the key is absent.
   const remark = node.witness === false ? ' (does not vouch)' : '';
   if (node.state !== 'answered') return [id, role, node.state, '-', '-', '-', '-'];
   if (node.failure !== null) return [id, role, node.failure, '-', '-', '-', '-'];

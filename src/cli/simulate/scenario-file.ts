@@ -1,9 +1,9 @@
 /**
- * A scenario file holds the seed and the plan (cluster, workload and faults) of one simulated run as JSON. People can keep it, change
- * it and run it again, even if later versions generate a different plan from the same seed.
+ * A scenario file stores the seed and the plan (cluster, workload and faults) of one simulated run as JSON. It can be edited and rerun, and
+ * stays valid even if a later release generates a different plan from the same seed.
  *
- * The check is as strict as that of `nodes.json`, because a misspelt fault would silently never happen.
- * Fields that the oldest files lack are optional; missing kinds of faults are off.
+ * Validation is as strict as for `nodes.json`, because a misspelt fault would otherwise be silently ignored. Fields that older files lack
+ * are optional. Fault kinds that a file omits are disabled.
  */
 
 import * as z from 'zod';
@@ -22,7 +22,7 @@ import { parseJson, readJsonText } from '../../program/json-file.ts';
 import { printedCommand } from '../../program/printed-command.ts';
 
 export interface Scenario {
-  /** The reason to keep this scenario, for people. */
+  /** A free-text note on why this scenario was saved. */
   readonly why?: string | undefined;
   readonly seed: number;
   readonly plan: SwarmPlan;
@@ -49,7 +49,7 @@ const count = integer(1, 100_000);
 const fault = z.boolean({ error: 'must be true or false' }).default(false);
 const partitionsError = `must be a power of two up to ${limits.partitionsMax}`;
 
-/** The maximum skew of requests towards the first keys. */
+/** The maximum Zipf exponent. A higher exponent concentrates requests on fewer keys. */
 const zipfExponentMax = 2;
 const durabilitySchema = z.discriminatedUnion(
   'mode',
@@ -64,7 +64,7 @@ const durabilitySchema = z.discriminatedUnion(
 const scenarioNames = scenarios.map(({ name }) => name).toSorted();
 
 const planSchema = object({
-  // The oldest files lack this field, because only the default scenario existed.
+  // Older files lack this field, because they predate all scenarios except the default.
   scenario: z
     .enum(scenarioNames, { error: `must be one of ${scenarioNames.join(', ')}` })
     .default('durable-writes'),
@@ -86,7 +86,7 @@ const planSchema = object({
     peerDownAfterMs: timeMs,
     hintRetryMsMin: timeMs,
     hintRetryMsMax: timeMs,
-    // The oldest files lack these.
+    // Older files lack the following fields.
     antiEntropyMs: timeMs.default(defaultTiming.antiEntropyMs),
     floorMs: integer(1, 24 * hourMs).default(defaultTiming.floorMs),
     floorLagMs: integer(1, 24 * hourMs).default(defaultTiming.floorLagMs),
@@ -136,18 +136,18 @@ const planSchema = object({
 });
 
 const scenarioSchema = object({
-  why: z.string({ error: 'must be a text' }).optional(),
+  why: z.string({ error: 'must be a string' }).optional(),
   seed: integer(0, seedMax),
   plan: planSchema,
 });
 
-/** Reads and checks a file; throws `CONFIG_INVALID` with every problem found. */
+/** Reads and validates a scenario file. Throws `CONFIG_INVALID`, listing every problem found. */
 export async function readScenarioFile(path: string): Promise<Scenario> {
-  const hint = `Print one to start from: ${printedCommand('simulate', '--seed', '1', '--print')}`;
+  const hint = `To generate a scenario as a starting point, run: ${printedCommand('simulate', '--seed', '1', '--print')}`;
   return parseScenario(await readJsonText(path, hint), path);
 }
 
-/** Checks the text of a scenario; `path` is only for messages. Throws `CONFIG_INVALID`. */
+/** Parses and validates a scenario. `path` is used only in error messages. Throws `CONFIG_INVALID`. */
 export function parseScenario(text: string, path: string): Scenario {
   const raw = parseJson(text, path);
   const result = scenarioSchema.safeParse(raw);
@@ -160,7 +160,7 @@ export function parseScenario(text: string, path: string): Scenario {
   return result.data;
 }
 
-/** The text of a scenario file. */
+/** Serialises a scenario in the format of a scenario file. */
 export function formatScenario(scenario: Scenario): string {
   return JSON.stringify(scenario, undefined, 2);
 }
@@ -174,7 +174,7 @@ function contradictionsOf(plan: SwarmPlan): string[] {
     [r > n || w > n, `plan.quorum.r and .w are ${r} and ${w}, but must not be above n, which is ${n}`],
     [
       r + w <= n,
-      `plan.quorum.r + w is ${r + w}, but must be above n, which is ${n}: reads would miss writes`,
+      `plan.quorum.r + w is ${r + w}, but must be above n, which is ${n}, or reads could miss writes`,
     ],
     [
       workload.putPerMillion + workload.deletePerMillion > 1_000_000,
@@ -184,22 +184,22 @@ function contradictionsOf(plan: SwarmPlan): string[] {
     [workload.valueBytesMin > workload.valueBytesMax, 'plan.workload.valueBytesMin is above valueBytesMax'],
     [
       conditions.delayMicrosMin > conditions.delayMicrosMax,
-      'plan.conditions.delayMicrosMin is above the max',
+      'plan.conditions.delayMicrosMin is above delayMicrosMax',
     ],
     [
       frailNodes > frailNodesMax(quorum),
-      `plan.frailNodes is ${frailNodes}, but with this quorum no more than ${frailNodesMax(quorum)} ` +
-        'may lose durable data: fewer than w, and reads need others to answer',
+      `plan.frailNodes is ${frailNodes}, but with this quorum at most ${frailNodesMax(quorum)} ` +
+        'nodes may lose durable data. The number must be below w, below n / 2, and at most n - r',
     ],
     [
       (faults.bitRot || faults.oldDisks || faults.emptyDisks || faults.lyingSyncs) && frailNodes === 0,
-      'plan.faults.bitRot, .oldDisks, .emptyDisks and .lyingSyncs strike frail nodes, ' +
-        'and plan.frailNodes is 0',
+      'plan.faults.bitRot, .oldDisks, .emptyDisks and .lyingSyncs affect only frail nodes (nodes that may lose durable data), ' +
+        'but plan.frailNodes is 0',
     ],
     [
       durability.mode !== 'always' && (faults.diskErrors || faults.readErrors || faults.fullDisks),
       `plan.durability ${durability.mode} guarantees nothing on disks that fail: ` +
-        'switch off diskErrors, readErrors, fullDisks',
+        'disable diskErrors, readErrors and fullDisks',
     ],
     [disk.syncMicrosMin > disk.syncMicrosMax, 'plan.disk.syncMicrosMin is above syncMicrosMax'],
   ];

@@ -1,8 +1,8 @@
 /**
- * Controls one thread that runs and checks seeds: it takes a block of seeds and returns a report for each.
+ * Controls one worker thread of the simulator. The thread receives a block of seeds, runs and checks each seed, and reports the results.
  *
- * A seed that runs out of memory and crashes its thread, or that times out, counts as a violated guarantee. The next block gets a
- * new thread.
+ * If a seed times out or crashes the thread, for example by running out of memory, it is reported as a violated guarantee. The next block
+ * then runs in a new thread.
  */
 
 import { extname } from 'node:path';
@@ -25,9 +25,9 @@ export interface SeedTask {
 /** The result of one seed. */
 export interface SeedReport extends ScenarioReport {
   readonly seed: number;
-  /** Set if the run was stopped at its time limit. */
+  /** True if the run was aborted because it exceeded the time limit. */
   readonly isTimedOut?: boolean;
-  /** Empty if the run did not finish. */
+  /** The hash of the run's event trace; empty if the run did not finish. */
   readonly traceHash: string;
   readonly secondTraceHash: string | undefined;
   readonly virtualMicros: number;
@@ -38,10 +38,10 @@ export type SeedMessage =
   | { readonly kind: 'judged'; readonly report: SeedReport }
   | { readonly kind: 'done' };
 
-/** The slowest seeds take a few seconds of CPU time, so a run that takes this long has hung, even on a busy machine. */
+/** The time limit per seed. The slowest seeds need a few seconds of CPU time, so even on a busy machine only a hung run reaches it. */
 const seedTimeoutMs = 600_000;
 
-// A `.ts` file in a checkout, a `.js` file in the package.
+// The worker script is a `.ts` file in a checkout, and a `.js` file in the published package.
 const workerFile = new URL(`./seed-worker${extname(import.meta.filename)}`, import.meta.url);
 
 export class SeedRunner {
@@ -53,8 +53,8 @@ export class SeedRunner {
   }
 
   /**
-   * Runs and checks a block of seeds, and resolves when all its seeds are reported. Takes one block at a time. If the thread exits
-   * early, the rest of the block is skipped.
+   * Runs and checks a block of seeds, and resolves when all of them are reported. Calls must not overlap. If the thread exits early, the
+   * rest of the block is skipped.
    */
   run(task: SeedTask, onReport: (report: SeedReport) => void): Promise<void> {
     const worker = (this.#worker ??= new Worker(workerFile));
@@ -75,7 +75,7 @@ export class SeedRunner {
       const watch = (): void => {
         clearTimeout(timer);
         timer = setTimeout(() => {
-          failed(`the run did not end within ${this.#seedTimeoutMs / 1000} s`, { isTimedOut: true });
+          failed(`the run did not finish within ${this.#seedTimeoutMs / 1000} s`, { isTimedOut: true });
         }, this.#seedTimeoutMs);
       };
       const onMessage = (message: SeedMessage): void => {
@@ -84,11 +84,13 @@ export class SeedRunner {
         watch();
         onReport(message.report);
       };
-      const onError = (error: unknown): void => failed(`the run ended its thread: ${errorMessageOf(error)}`);
-      const onExit = (code: number): void => failed(`the run ended its thread with code ${code}`);
+      const onError = (error: unknown): void =>
+        failed(`the run crashed its worker thread: ${errorMessageOf(error)}`);
+      const onExit = (code: number): void =>
+        failed(`the worker thread exited during the run with code ${code}`);
       worker.on('message', onMessage).on('error', onError).on('exit', onExit);
       watch();
-      // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread is no window
+      // oxlint-disable-next-line unicorn/require-post-message-target-origin -- the rule applies to browser windows, not worker threads
       worker.postMessage(task);
     });
   }

@@ -92,7 +92,7 @@ describe('sweeping over seeds', () => {
     await runner.stop();
     assert.deepEqual(
       reports.map(({ seed, broken }) => [seed, broken[0]?.guarantee, broken[0]?.message]),
-      [14, 14].map((seed) => [seed, 'the-run-ends-well', 'the run did not end within 0.001 s']),
+      [14, 14].map((seed) => [seed, 'the-run-ends-well', 'the run did not finish within 0.001 s']),
     );
     assert.ok(reports.every(({ isTimedOut }) => isTimedOut));
   });

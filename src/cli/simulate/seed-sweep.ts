@@ -1,8 +1,8 @@
 /**
- * Runs and checks seeds on all cores: threads take blocks of seeds, and their reports are added up.
+ * Runs and checks a range of seeds (a sweep) on all cores. Each thread runs blocks of seeds, and the reports are aggregated here.
  *
- * The result does not depend on the number of threads. After a failure every lower seed is still checked, so that the lowest
- * failing seed is reported, and the digest covers all traces in the order of their seeds.
+ * The result does not depend on the number of threads. After a failure, all lower seeds are still checked, so the lowest failing seed is
+ * always the one reported. The digest hashes the traces in seed order.
  */
 
 import { createHash } from 'node:crypto';
@@ -13,17 +13,17 @@ import { SeedRunner, type SeedReport } from './seed-runner.ts';
 
 export interface SweepOptions {
   readonly from: number;
-  /** Infinity to continue until the deadline. */
+  /** The number of seeds to run, or Infinity to run until the deadline. */
   readonly seeds: number;
-  /** The time of `performance.now()` after which no block begins. */
+  /** The deadline, as a `performance.now()` value. No block of seeds starts after it. */
   readonly deadlineMs: number;
   readonly jobs: number;
   readonly plan: SwarmPlan | undefined;
   readonly twiceOneIn: number;
-  /** Counters that must become nonzero: more seeds run until they all are, or until 400 seeds have run. */
+  /** Names of coverage counters that must become nonzero. Extra seeds run until all of them are nonzero, up to 400 seeds in total. */
   readonly until?: readonly string[];
   readonly onProgress?: (totals: SweepTotals) => void;
-  /** Creates a runner, which runs and checks blocks of seeds; a worker thread by default. */
+  /** Creates a runner for blocks of seeds. The default runner uses a worker thread. */
   readonly newRunner?: () => Pick<SeedRunner, 'run' | 'stop'>;
 }
 
@@ -33,14 +33,14 @@ export interface SweepTotals {
   acknowledged: number;
   faults: number;
   virtualMicros: number;
-  /** Seeds that were run twice. */
+  /** The number of seeds that were run twice to check determinism. */
   repeated: number;
   readonly sometimes: Sometimes;
 }
 
 export interface SweepResult {
   readonly totals: SweepTotals;
-  /** The lowest seed that violated a guarantee. */
+  /** The report of the lowest seed that violated a guarantee, if any. */
   readonly failure: SeedReport | undefined;
   /**
    * A hash (16 hex digits) of the traces of all seeds: the same on every machine and with any number of threads.
@@ -49,13 +49,13 @@ export interface SweepResult {
 }
 
 /**
- * Seeds per block: enough to make the cost of messages between threads negligible. A short sweep takes smaller blocks, so that every
- * thread gets some.
+ * Maximum seeds per block: enough to make the cost of inter-thread messages negligible. A short sweep uses smaller blocks, so that every
+ * thread has work.
  */
 const blockSeedsMax = 8;
 const untilSeedsMax = 400;
 
-/** Checks all seeds, or stops after the lowest failing seed. */
+/** Runs and checks the seeds. Stops early once the lowest failing seed is known. */
 export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
   const totals: SweepTotals = {
     seeds: 0,
@@ -111,7 +111,7 @@ function add(totals: SweepTotals, report: SeedReport): void {
 function withRepetition(report: SeedReport): SeedReport {
   const { traceHash, secondTraceHash, broken } = report;
   if (secondTraceHash === undefined || secondTraceHash === traceHash) return report;
-  const message = `trace ${traceHash}, then ${secondTraceHash}: something outside of the simulation leaks in`;
+  const message = `two runs produced different traces (${traceHash} and ${secondTraceHash}): the simulation is not deterministic`;
   return {
     ...report,
     broken: [...broken, { guarantee: 'one-seed-is-one-history', key: undefined, message }],

@@ -1,7 +1,7 @@
 /**
- * The thread that runs and checks seeds for `simulate`: it takes one task after the other and reports each seed.
+ * The worker thread of `simulate`. It runs and checks one block of seeds at a time, and posts a report for each seed.
  *
- * A run is one synchronous call. Only a separate thread can use another core, and be terminated if the run hangs.
+ * A simulation run is a single synchronous call. It needs a separate thread to use another core, and so that a hung run can be terminated.
  */
 
 import { parentPort } from 'node:worker_threads';
@@ -11,7 +11,7 @@ import { judgeSeed } from '../../sim/plans/seed-verdict.ts';
 import type { SeedMessage, SeedTask } from './seed-runner.ts';
 
 const port = parentPort;
-if (port === null) throw new Error('seed-worker.ts runs in a thread of `mini-dynamo simulate` only');
+if (port === null) throw new Error('seed-worker.ts must run as a worker thread of `mini-dynamo simulate`');
 port.on('message', (task: SeedTask) => void judgeAll(task, (message) => port.postMessage(message)));
 
 async function judgeAll(task: SeedTask, post: (message: SeedMessage) => void): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * Describes a seed that violated a guarantee. The seed is run again with a `Narrator`, which logs events in readable form (the
- * "story"). Runs are deterministic, so this log shows the same failure.
+ * Describes a seed that violated a guarantee. The seed is rerun with a `Narrator`, which produces a human-readable event log. Runs are
+ * deterministic, so the log shows the same failure.
  */
 
 import { inMacrotask } from '../../sim/kernel/drain.ts';
@@ -10,10 +10,10 @@ import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { printedCommand } from '../../program/printed-command.ts';
 import type { SeedReport } from './seed-runner.ts';
 
-/** Number of lines to print from the end of the story, where the violation is. */
+/** Number of lines to print from the end of the event log, where the violation occurs. */
 const storyLines = 150;
 
-/** The seed, its first violation, the story of the key, and commands to run the seed again. */
+/** Formats the seed's first violation, the event log of the affected key, and commands that reproduce the failure. */
 export async function describeFailure(parameters: {
   readonly failure: SeedReport;
   /** Overrides the fault plan that would be generated from the seed. */
@@ -28,11 +28,11 @@ export async function describeFailure(parameters: {
   const about = first?.key === undefined ? '' : ` for ${first.key}`;
   const lines = [`\n✘ seed ${seed}${source} breaks ${first?.guarantee}${about}: ${first?.message}`];
   if (broken.length > 1) lines.push(`  and ${broken.length - 1} more`);
-  // A run that timed out would hang here too.
+  // Don't rerun a seed that timed out, because it would hang this thread too.
   if (failure.isTimedOut !== true) {
     const narrator = new Narrator(new TextEncoder().encode(key ?? ''));
     const again = await inMacrotask(() => judgeSeed(seed, { plan, narrator }));
-    lines.push(`\nThe story of ${key ?? 'the nodes'}, its last ${storyLines} lines:`);
+    lines.push(`\nEvent log of ${key ?? 'the nodes'} (last ${storyLines} lines):`);
     lines.push(...narrator.lines.slice(-storyLines));
     if (again.traceHash !== traceHash) {
       lines.push('The second run differed: this seed is not deterministic.');
@@ -42,8 +42,8 @@ export async function describeFailure(parameters: {
   const call = ['simulate', '--seed', String(seed), ...scenario];
   lines.push(
     `\nRun it again:     ${printedCommand(...call, ...(key === undefined ? [] : ['--key', key]))}`,
-    `Its scenario:     ${printedCommand(...call, '--print')}`,
-    `All that happens: ${printedCommand(...call, '--trace', 'run.jsonl')}`,
+    `Print scenario:   ${printedCommand(...call, '--print')}`,
+    `Trace all events: ${printedCommand(...call, '--trace', 'run.jsonl')}`,
     `Make it smaller:  ${printedCommand(...call, '--shrink', 'small.json')}`,
   );
   return lines.join('\n');

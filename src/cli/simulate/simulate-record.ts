@@ -1,7 +1,4 @@
-/**
- * `simulate --trace` and `--history`: write the events of one seed as files for other programs
- * (docs/internals/simulation.md).
- */
+/** `simulate --trace` and `--history`: write the events of one seed to machine-readable files (see docs/internals/simulation.md). */
 
 import { closeSync, openSync, writeFileSync, writeSync } from 'node:fs';
 
@@ -14,7 +11,7 @@ import { TraceLog } from '../../sim/kernel/trace-log.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { reasonOf } from '../../program/system-error.ts';
 
-/** A trace is written in pieces of about this length. */
+/** The trace is buffered, and written in chunks of about this many characters. */
 const pieceLength = 1 << 16;
 
 export interface RecordedSeed {
@@ -22,7 +19,7 @@ export interface RecordedSeed {
   readonly plan: SwarmPlan | undefined;
 }
 
-/** Runs the seed and writes all its events, synchronously during the run. Resolves to the number of lines. */
+/** Runs the seed and writes each event to `path`, using synchronous I/O during the run. Resolves to the number of lines written. */
 export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Promise<number> {
   const file = openForWriting(path);
   try {
@@ -33,7 +30,7 @@ export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Pr
       try {
         if (failure === undefined) writeSync(file, piece);
       } catch (error) {
-        // An exception here would count as a fault of the simulated node that caused the event.
+        // Throw after the run. An exception thrown here would be attributed to the simulated node that emitted the event.
         failure = error;
       }
       piece = '';
@@ -52,7 +49,7 @@ export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Pr
   }
 }
 
-/** Runs the seed and writes the requests of its clients with their replies. Resolves to the number of operations. */
+/** Runs the seed and writes all client requests and replies to `path`. Resolves to the number of operations. */
 export async function writeHistory(path: string, { seed, plan }: RecordedSeed): Promise<number> {
   const file = openForWriting(path);
   try {

@@ -1,7 +1,7 @@
 /**
- * Runs the command `simulate`: checks seeds on all cores, up to the lowest seed that violates a guarantee.
+ * Implements `simulate`: checks seeds on all cores, and stops at the lowest seed that violates a guarantee.
  *
- * Separate from the definition of the command, so that no other command loads the simulator.
+ * This module is separate from the command's definition, so that other commands do not load the simulator.
  */
 
 import { availableParallelism } from 'node:os';
@@ -18,12 +18,12 @@ import { writeHistory, writeTrace } from './simulate-record.ts';
 import { programLimits } from '../../program/program-limits.ts';
 import { remark, say } from '../../program/terminal.ts';
 
-/** One seed in twenty runs twice, and both traces must have the same hash. */
+/** To check determinism, one seed in twenty is run twice, and both traces must have the same hash. */
 const twiceOneIn = 20;
-/** A sweep of at least this many seeds must reach every rarely executed code path in `rarePaths`, or its faults are too weak. */
+/** A run of at least this many seeds fails unless it reaches every code path in `rarePaths`. A miss means that the faults are too weak. */
 const seedsForRarePaths = 200;
 const rarePaths = scenarios.flatMap((scenario) => scenario.rarePaths);
-/** Time between two progress lines, on a terminal and elsewhere. */
+/** The interval between progress lines, when standard error is a terminal and when it is not. */
 const terminalEveryMs = 500;
 const otherwiseEveryMs = 10_000;
 
@@ -55,11 +55,13 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
   }
   const { trace, history } = options;
   if ((trace !== undefined || history !== undefined) && seeds !== 1) {
-    throw new UsageFailure('--trace and --history are for one seed: name it with --seed or --scenario.');
+    throw new UsageFailure(
+      '--trace and --history require a single seed: select it with --seed or --scenario.',
+    );
   }
   const one = { seed: from, plan: given?.plan };
-  if (trace !== undefined) remark(`${await writeTrace(trace, one)} events in ${trace}`);
-  if (history !== undefined) remark(`${await writeHistory(history, one)} operations in ${history}`);
+  if (trace !== undefined) remark(`wrote ${await writeTrace(trace, one)} events to ${trace}`);
+  if (history !== undefined) remark(`wrote ${await writeHistory(history, one)} operations to ${history}`);
   const jobs = options.jobs ?? availableParallelism();
   const progress = showProgress(seeds);
   const result = await sweepSeeds({
@@ -99,7 +101,9 @@ function countOf(options: SimulateOptions): number {
 function praise({ totals, digest }: SweepResult, given: Scenario | undefined): void {
   const missed = rarePaths.filter((name) => totals.sometimes.read(name) === 0);
   if (given === undefined && totals.seeds >= seedsForRarePaths && missed.length > 0) {
-    throw new CommandFailure(`✘ the faults are too tame: ${missed.join(', ')} never happened`);
+    throw new CommandFailure(
+      `✘ the faults are too weak. These rare code paths were never reached: ${missed.join(', ')}`,
+    );
   }
   say(
     `✔ no guarantee violated in ${totals.seeds} ${totals.seeds === 1 ? 'seed' : 'seeds'}; ` +
@@ -107,7 +111,7 @@ function praise({ totals, digest }: SweepResult, given: Scenario | undefined): v
   );
 }
 
-/** The progress line: a terminal rewrites it in place. `seeds` is Infinity if their number is not known. */
+/** Creates the progress display. On a terminal, the line is updated in place. `seeds` is the total, or Infinity if unknown. */
 function showProgress(seeds: number): {
   readonly show: (totals: SweepTotals) => void;
   readonly end: (totals: SweepTotals) => void;
@@ -129,7 +133,7 @@ function showProgress(seeds: number): {
   };
 }
 
-/** The totals of all threads so far, with their rates. */
+/** Formats the running totals of all threads, with their rates per second. */
 function progressLine(totals: SweepTotals, seeds: number, seconds: number): string {
   const whole = (count: number): string => Math.round(count).toLocaleString('en');
   const rate = (count: number): string => whole(count / seconds);

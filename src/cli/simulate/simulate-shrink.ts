@@ -14,17 +14,17 @@ import { remark, say } from '../../program/terminal.ts';
 
 /** A reduced fault plan produces a different execution even with the same seed, so each plan is tried with several seeds. */
 const seedsPerPlan = 8;
-/** The user waits for a smaller scenario no longer than this. */
+/** The time limit for the whole search. */
 const shrinkMsMax = 120_000;
-/** A run of a smaller plan takes seconds; a longer one is no improvement. */
+/** The time limit per seed. A reduced plan should run in seconds, so a slower plan is not a useful reduction. */
 const seedTimeoutMs = 20_000;
 
-/** Prints the smaller scenario, or writes it to `file`, with a command to run it. */
+/** Shrinks a failing scenario. Prints the result or writes it to `file`, and explains how to run it. */
 export async function shrinkFailure(options: {
   readonly failure: SeedReport;
   readonly scenario: Scenario;
   readonly jobs: number;
-  /** True to print it. */
+  /** The output path, or true to print the scenario to standard output. */
   readonly file: string | true;
 }): Promise<void> {
   const { failure, scenario, file } = options;
@@ -47,7 +47,7 @@ export async function shrinkFailure(options: {
   if (file === true) say(text);
   else {
     await writeFile(file, `${text}\n`).catch((error: unknown) => {
-      // The search took minutes, so print its result if the file can't be written.
+      // The search may have taken minutes, so print the result rather than lose it.
       say(text);
       throw new CommandFailure(`${file} cannot be written: ${reasonOf(error)}`, { cause: error });
     });
@@ -56,7 +56,10 @@ export async function shrinkFailure(options: {
   else remark(`Run it: ${printedCommand('simulate', '--scenario', file)}`);
 }
 
-/** The lowest of `seedsPerPlan` seeds with which the plan violates the guarantee: the same on every machine. */
+/**
+ * Tries `seedsPerPlan` seeds, and returns the lowest with which the plan violates the guarantee. Choosing the lowest makes the result
+ * independent of thread scheduling.
+ */
 async function failingSeed(options: {
   readonly runners: readonly SeedRunner[];
   readonly plan: SwarmPlan;

@@ -14,27 +14,31 @@ import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { readJsonText } from '../../program/json-file.ts';
 import { say } from '../../program/terminal.ts';
 
-/** `source` is a file, a link of the playground, or the part of a link that begins with `#`. */
+/** Plays a story. `source` is a file path, a playground link, or just the link's fragment (starting with `#`). */
 export async function tellStory(source: string, seed: number | undefined): Promise<void> {
   const link = withUsage(() => parseRunLink(source));
   const text = link?.steps?.join('\n') ?? (await readStory(source, link));
   const { text: told, traceHash } = await play(text, seed ?? link?.seed ?? storySeed);
   say(`${told}\nTrace hash: ${traceHash}`);
   if (seed === undefined && link?.traceHash !== undefined && link.traceHash !== traceHash) {
-    throw new CommandFailure(`✘ This is not the run of the link, which has the hash ${link.traceHash}.`);
+    throw new CommandFailure(
+      `✘ This run differs from the linked run, whose trace hash is ${link.traceHash}.`,
+    );
   }
 }
 
-/** Reads a story file, or the lesson that a link names. */
+/** Reads a story file, or the built-in story (a "lesson") that a playground link names. */
 async function readStory(source: string, link: SharedRun | undefined): Promise<string> {
   if (link !== undefined && !lessons.has(link.story ?? '')) {
-    throw new UsageFailure(`There is no lesson ${link.story}; there are ${[...lessons.keys()].join(', ')}.`);
+    throw new UsageFailure(
+      `There is no lesson ${link.story}. Available lessons: ${[...lessons.keys()].join(', ')}.`,
+    );
   }
   const path =
     link === undefined
       ? source
       : fileURLToPath(new URL(`../../sim/stories/${link.story}.story`, import.meta.url));
-  const text = await readJsonText(path, 'Name a story file, or give a link of the playground in quotes.');
+  const text = await readJsonText(path, 'Specify a story file, or a playground link in quotes.');
   return text.replaceAll('\r\n', '\n');
 }
 
