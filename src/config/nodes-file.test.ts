@@ -239,7 +239,7 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
   [
     'a prefix of siblings with a star',
     { siblings: [{ prefix: 'cart/*' }] },
-    /siblings\[0\]\.prefix is "cart\/\*", but must be a key prefix .* without a \* at its end/,
+    /siblings\[0\]\.prefix is "cart\/\*", but must be a key prefix .* without a trailing \*/,
   ],
   [
     'another answer to Redis clients',

@@ -10,11 +10,11 @@ import { ambiguousNumber, fractionWarning, unambiguousForm } from '../core/ambig
 import { problemWithCaches, type CacheLimit } from '../core/caches/cache-limits.ts';
 import { parseSize, sizeForm } from '../core/size-text.ts';
 
-const error = `must be an object with key prefixes and ${sizeForm} for each, such as {"cache:":"2 GB"}`;
+const error = `must be an object that maps each key prefix to ${sizeForm}; for example, {"cache:":"2 GB"}`;
 
 const sizeSchema = z.union([z.number(), z.string()], { error }).transform((size, context): number => {
   const number = typeof size === 'string' ? ambiguousNumber(size) : undefined;
-  // `1.500 GB` is a plausible fraction, but `2.000 GB` and `1.500` bytes are not.
+  // The dot may be a thousands separator. Accept `1.500 GB` as a fraction, but reject `2.000 GB` and `1.500` (bytes) as ambiguous.
   if (number !== undefined && (Number.isInteger(number.decimal) || !/[kmgt]/i.test(String(size)))) {
     context.addIssue({ code: 'custom', message: `must be ${unambiguousForm(number)}` });
     return z.NEVER;
@@ -34,7 +34,7 @@ export const cachesSchema = z
     return caches;
   });
 
-/** Warnings for sizes such as `1.500 GB` in a value that `cachesSchema` has accepted. */
+/** Returns warnings for ambiguous sizes, such as `1.500 GB`. `caches` must already have passed `cachesSchema`. */
 export function sizeWarnings(caches: unknown): readonly string[] {
   return Object.values(caches ?? {}).flatMap((size) =>
     typeof size === 'string' ? (fractionWarning(size) ?? []) : [],

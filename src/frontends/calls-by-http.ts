@@ -6,25 +6,28 @@ export interface CallsByHttp {
   readonly calls: readonly (readonly Buffer[])[];
   /** Whether the commands run as one transaction, as between `MULTI` and `EXEC`. */
   readonly areTogether: boolean;
-  /** Commands that change anything are refused: a cross-origin page may have sent the request. */
+  /** If true, commands that modify anything are refused. Set it when the request may come from a cross-origin page. */
   readonly isReadOnly?: boolean;
   readonly user: User | undefined;
   readonly address: string;
-  /** The client's display name; the console by default. */
+  /** The client's display name. It defaults to the name of the web console. */
   readonly client?: string;
 }
 
 /** The help for one command. */
 export interface DescribedCommand {
-  /** Lower case. */
+  /** The command name, in lower case. */
   readonly name: string;
-  /** The whole call, such as `GET key`. */
+  /** The usage line, such as `GET key`. */
   readonly syntax: string;
   readonly summary: string;
 }
 
 export interface CommandsByHttp {
   readonly commands: readonly DescribedCommand[];
-  /** Resolves to the replies in RESP2: one for each call, or one for a transaction. A buffer keeps them off the JavaScript heap. */
+  /**
+   * Resolves to the RESP2-encoded replies: one per command, or one for the whole transaction. They are returned in a `Buffer` to keep them
+   * off the JavaScript heap.
+   */
   run(request: CallsByHttp): Promise<Buffer>;
 }

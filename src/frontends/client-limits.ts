@@ -4,11 +4,13 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const clientLimits = {
-  /** A node aborts its backup copy if the backup command is silent for this long; the command was probably killed. */
+  /**
+   * A node aborts its part of a backup if it hears nothing from the backup command for this long, since the command was probably killed.
+   */
   commonMomentMsMax: 60_000,
-  /** How long a backup pauses transaction commits while all nodes finish their copies, unless it asks for longer. */
+  /** Default limit on how long a backup pauses transaction commits while the nodes finish their copies. */
   ledgersHeldMsDefault: 500,
-  /** The longest such pause that a backup command may request, for example over a slow network. */
+  /** The longest commit pause that a backup command may request, for example on a slow network. */
   ledgersHeldMsMax: 10_000,
   /**
    * At the connection limit, connections that have been idle for `idleMsMin` are closed to admit new ones, up to
@@ -16,83 +18,91 @@ export const clientLimits = {
    */
   idleMsMin: 1_000,
   idleClosedAtOnceMax: 64,
-  /** Bytes of replies queued on a client's connection before it is closed as not reading. */
+  /** Maximum bytes of replies queued on one connection. Beyond this, the client is assumed not to be reading, and is disconnected. */
   clientOutputBytesMax: 32 * mebibyte,
-  /** Pipelined requests in flight on one connection. */
+  /** Maximum pipelined requests in flight on one connection. */
   clientPipelineMax: 128,
-  /** Bytes of request bodies being received over all connections. Past it, bodies are refused. */
+  /** Maximum total bytes of request bodies being received, across all connections. Further bodies are refused. */
   bodyBytesInFlightMax: 256 * mebibyte,
-  /** Client requests in flight on one node; past it the reply is OVERLOADED. */
+  /** Maximum client requests in flight on one node. Further requests fail with `OVERLOADED`. */
   requestsInFlightMax: 8_192,
-  /** Pipelined requests waiting on one connection: as many minimal requests as two socket reads can contain. */
+  /** Maximum pipelined requests queued on one connection. Two socket reads can contain this many of the smallest requests. */
   clientHeldRequestsMax: 4_096,
-  /** Replies queued over all connections; past it a GET is answered OVERLOADED before it fetches a value. */
+  /**
+   * Maximum total bytes of queued replies, across all connections. Beyond this, a GET fails with `OVERLOADED` before it fetches the value.
+   */
   clientOutputBytesTotalMax: 512 * mebibyte,
-  /** A client at its output cap is disconnected if it reads nothing for this long. */
+  /** A client whose reply queue is full is disconnected if it reads nothing for this long. */
   clientReadStallMs: 5_000,
   /** How long a connection may make no progress while a request or reply is incomplete. */
   clientStallMs: 30_000,
-  /** Request line and headers; a key of `keyBytesMax`, percent-encoded, takes 12 KiB of it. */
+  /** Maximum size of the request line and headers. A percent-encoded key of `keyBytesMax` takes up to 12 KiB. */
   httpHeaderBytesMax: 16 * kibibyte,
   /** Timeout for a request's headers. Well-behaved clients send them in one packet. */
   httpHeadersTimeoutMs: 10_000,
   /** Timeout for a whole request: enough for the largest value at 0.5 MiB/s. */
   httpRequestTimeoutMs: 120_000,
   /**
-   * Idle connections are kept this long: longer than in the pools of clients (Go: 90 s) and load balancers (up to 600 s). The
-   * client must close first, or its request could race with the server closing the connection.
+   * How long idle HTTP connections are kept open. This exceeds the idle timeouts of client pools (Go: 90 s) and load balancers (up to 600
+   * s). The client must close first, or its next request could race with the server closing the connection.
    */
   httpKeepAliveMs: 620_000,
-  /** How often the two request timeouts are checked, and so their precision. */
+  /** How often the header and request timeouts are checked. This determines their precision. */
   httpTimeoutCheckMs: 2_000,
   /**
-   * A refused upload is read and discarded, so that the refusal is not lost to a TCP reset. This stops when the upload is silent
-   * for `httpLingerMs`, or exceeds `httpLingerBytesMax`, which is far more than any value.
+   * A refused upload is read and discarded, so that a TCP reset does not destroy the error response. Reading stops when no data arrives for
+   * `httpLingerMs`, or after `httpLingerBytesMax`, which is far more than the largest value.
    */
   httpLingerMs: 1_000,
   httpLingerBytesMax: 256 * mebibyte,
-  /** A value up to this size is sent as one string with its headers (a sixth less CPU than a vectored write). */
+  /** A value up to this size is sent in one string together with the headers, which uses a sixth less CPU than a vectored write. */
   httpInlineBodyBytesMax: 4 * kibibyte,
-  /** An unread body up to this size is skipped; for a larger body the connection is closed. */
+  /** An unread request body up to this size is discarded. If the body is larger, the connection is closed. */
   httpSkippedBodyBytesMax: 64 * kibibyte,
   /** The grace period for requests in flight when the node stops. */
   httpStopGraceMs: 5_000,
   /** The maximum `Prefer: wait=`, short enough that long polls do not delay a node's shutdown. */
   newsWaitMsMax: 4_000,
-  /** How long the reply to a forwarded write waits for the write to replicate back to this region. Long enough for a slow link. */
+  /**
+   * How long a node waits for a write that it forwarded to another region to replicate back, before it replies. This allows for a slow
+   * link.
+   */
   shownHereMsMax: 1_000,
-  /** Maximum JSON body of an inspection request, not counting a value in it. */
+  /** Maximum size of the JSON body of an inspection request, excluding any value that it contains. */
   inspectionBodyBytesMax: 64 * kibibyte,
-  /** Maximum `?timeout=`: a client that waits longer has usually lost its connection. */
+  /** Maximum `?timeout=`. A client that waits any longer has usually lost its connection. */
   requestTimeoutMsMax: 60_000,
-  /** Maximum `?ttl=`: a hundred years, far below the 48 bits of an expiry. */
+  /** Maximum `?ttl=`: a hundred years, which easily fits in the 48-bit expiry time. */
   ttlMsMax: 100 * 365 * 86_400_000,
-  /** Entries of one page of `/internal/keys`. */
+  /** Maximum entries in one page of `/internal/keys`. */
   keysPageMax: 1_000,
-  /** Time limit for one page of keys for a user who may read few of them; the page may then be empty. */
+  /** Time limit for filling one page of keys when the user may read only some keys. If it expires, the page may be empty. */
   keysSearchMs: 250,
-  /** Redis protocol: the longest inline command, or line that announces a length (as in Redis). */
+  /** Maximum length of an inline command or a length header in the Redis protocol, as in Redis. */
   redisLineBytesMax: 64 * kibibyte,
   /**
-   * Arguments of one request: `MSET` with 256 Ki keys, which take about 100 MiB to process. Redis allows twice as many.
+   * Maximum arguments in one request. This allows an `MSET` of 256 Ki keys, which takes about 100 MiB to process. Redis allows twice as
+   * many.
    */
   redisArgumentsMax: 512 * kibibyte,
   /**
-   * An argument may exceed the value limit by this much, so that an oversized value gets an error instead of a disconnect.
+   * The parser accepts arguments that exceed the value size limit by this much, so that an oversized value causes an error reply instead of
+   * a disconnect.
    */
   redisArgumentRoomBytes: 1 * mebibyte,
   /**
-   * Total size of the arguments of one request, and of one connection's running requests: enough for a large `MSET` and the largest
-   * value.
+   * Maximum total size of the arguments of one request, and also of all running requests on one connection. It fits a large `MSET`, or the
+   * largest value.
    */
   redisRequestBytesMax: 32 * mebibyte,
   /**
-   * An oversized argument up to this size is skipped and refused; a larger argument closes the connection, as in Redis.
+   * An oversized argument up to this size is discarded, and its request gets an error. A larger argument closes the connection, as in
+   * Redis.
    */
   redisPassedOverBytesMax: 512 * mebibyte,
   /**
-   * Maximum stored size of a hash, set, sorted set or list in one piece. Each command reads all of it, which takes up to a
-   * millisecond per thousand entries.
+   * Maximum size of a hash, set, sorted set or list that is stored as a single value. Each command reads the whole value, which takes up to
+   * a millisecond per thousand entries.
    */
   collectionBytesMax: 1 * mebibyte,
   /**
@@ -103,81 +113,87 @@ export const clientLimits = {
   /** The time slice after which long-running work yields to the event loop. */
   partMsMax: 10,
   /**
-   * A script or transaction that cannot yield is aborted after this long: it blocks the node, and peers would consider the node
-   * dead after a second and a half.
+   * A script or transaction that cannot yield is aborted after this long. It blocks the event loop, and peers consider a node dead after
+   * 1.5 seconds of silence.
    */
   unpausedMsMax: 1_000,
   /** A script checks the clock after this many Lua loop iterations, which take less than a millisecond. */
   scriptIterationsUnwatched: 10_000,
-  /** Memory of a script, its arguments and their copies included. */
+  /** Maximum memory for one script, including its arguments and their copies. */
   scriptMemoryBytesMax: 64 * mebibyte,
-  /** Scripts that stay loaded, at about 150 KB each: more than a queue library uses regularly. */
+  /** Maximum scripts that stay loaded, at about 150 KB each. This is more than a job queue library uses regularly. */
   scriptsLoadedMax: 32,
-  /** A loaded script may be replaced by a new script if it was not used in this many runs. */
+  /** A loaded script may be evicted if it was not used in this many of the most recent script runs. */
   scriptRunsForgotten: 1_000,
-  /** Scripts that a node remembers for `EVALSHA`, and their bytes. Applications have a few dozen. */
+  /** Maximum number and total size of the scripts that a node caches for `EVALSHA`. Applications typically have a few dozen. */
   scriptsCachedMax: 1_000,
   scriptCacheBytesMax: 4 * mebibyte,
-  /** Maximum size of a script that is stored for all nodes, enough for any queue library. Up to `scriptsCachedMax` are stored. */
+  /**
+   * Maximum size of a script that is persisted cluster-wide; enough for any job queue library. Up to `scriptsCachedMax` scripts are
+   * persisted.
+   */
   storedScriptBytesMax: 64 * kibibyte,
-  /** The buffer in which replies are assembled: enough for one busy connection in one tick. */
+  /** Size of the buffer in which replies are assembled. It fits the output of one busy connection in one event loop tick. */
   redisOutputSlabBytes: 64 * kibibyte,
-  /** A larger value is passed to the socket directly, instead of being copied into that buffer. */
+  /** Maximum size of a value that is copied into the reply buffer. Larger values are passed to the socket directly. */
   redisCopiedReplyBytesMax: 16 * kibibyte,
   /**
-   * Keys of one `MGET`, `MSET` or `DEL` that are requested at once: enough for batching, but little memory even with the largest
-   * values.
+   * Maximum keys of one `MGET`, `MSET` or `DEL` that are processed concurrently. This is enough for batching, yet uses little memory even
+   * with the largest values.
    */
   redisKeysAtOnceMax: 16,
-  /** `KEYS` is refused past this many keys, since its whole reply is in memory. */
+  /** `KEYS` fails if it would return more keys than this, since its whole reply is held in memory. */
   redisKeysListedMax: 10_000,
   /**
-   * `DBSIZE` queries the replicas of all keys while this node holds at most this many keys. Past it, the reply is based on this
-   * node's own count.
+   * If this node holds at most this many keys, `DBSIZE` counts keys by querying their replicas. Otherwise it derives the reply from this
+   * node's own key count.
    */
   redisKeysCountedMax: 20_000,
   /**
-   * Distinct wrong passwords from one address within `loginWindowMs`. Past it, only cached credentials are accepted from that
-   * address. A client that repeats the same wrong password counts once.
+   * Maximum distinct wrong passwords from one address within `loginWindowMs`. Beyond this, only cached credentials are accepted from that
+   * address. Repeating the same wrong password counts as one failure.
    */
   loginFailuresMax: 10,
   loginWindowMs: 60_000,
-  /** Addresses whose failures are counted, and password checks whose results are cached. */
+  /** Maximum number of addresses whose login failures are tracked, and of cached password check results. */
   loginAddressesMax: 10_000,
   loginsRememberedMax: 10_000,
   /**
-   * Queued password checks, each of which takes a core for a quarter of a second. The limit is high because all services behind a proxy
-   * authenticate again at the same time when a node restarts.
+   * Maximum queued password checks. Each check occupies a core for a quarter of a second. The limit is high because all services behind a
+   * proxy re-authenticate at the same time when a node restarts.
    */
   loginsWaitingMax: 1_000,
-  /** How often one kind of refusal is logged, with the number of refusals since the last entry. */
+  /** Minimum interval between log entries for the same kind of access refusal. Each entry reports how many refusals were not logged. */
   refusalLogMs: 60_000,
   refusalsLoggedMax: 1_000,
-  /** Channels and patterns that one connection subscribes to: about 30 MiB. Redis clients use up to a few thousand. */
+  /** Maximum channel and pattern subscriptions per connection, which take about 30 MiB. Redis clients use up to a few thousand. */
   subscriptionsMax: 100_000,
-  /** Blocked clients (`BLPOP`) that one atomic update serves. */
+  /** Maximum blocked clients (`BLPOP`) served by one atomic update. */
   redisWaitersPerChange: 256,
   /**
-   * The default and maximum number of stream entries in one read. A consumer group records each entry, and the node is blocked
-   * meanwhile.
+   * The default and maximum number of stream entries in one read. A consumer group read records each entry as pending, which blocks the
+   * event loop.
    */
   streamEntriesAtOnce: 1_000,
   streamEntriesMax: 10_000,
   /**
-   * Bytes of one stream read. A client is disconnected once four times as much is queued for it, and its retry would then fetch the same
-   * oversized reply.
+   * Maximum bytes in one stream read: a quarter of `clientOutputBytesMax`. A reply over that limit would disconnect the client, whose retry
+   * would then fetch the same oversized reply.
    */
   streamReadBytesMax: 8 * mebibyte,
   /** The delay before a node retries a blocked client's command if the key's replicas are unreachable. */
   redisWaitRetryMs: 1_000,
   /**
-   * If a pop for blocked clients has an unknown outcome, the node keeps trying this long to determine whether it took effect. This outlasts
-   * a short network partition.
+   * If a pop on behalf of blocked clients has an unknown outcome, the node spends up to this long determining whether it took effect. This
+   * is enough to outlast a short network partition.
    */
   redisTakenGraceMs: 10_000,
-  /** Pages of the store that one `SCAN` searches for a key that is not deleted. */
+  /** Maximum pages of keys that one `SCAN` reads while it searches for a live key. */
   redisScanPagesMax: 16,
-  /** Key prefixes that keep siblings (concurrent versions). Limited because each request's key is compared with every prefix. */
+  /**
+   * Maximum number and length of the key prefixes that keep siblings (concurrent versions). The number is limited because each request's
+   * key is compared with every prefix.
+   */
   siblingPrefixesMax: 32,
   siblingPrefixLengthMax: 256,
 } as const;

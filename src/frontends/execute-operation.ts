@@ -1,7 +1,7 @@
 /**
- * Executes operations on the values of keys. Redis commands, transactions and scripts, blocking commands, and conditional HTTP
- * writes all reach the store through this file. Only plain reads and writes that a frontend parses directly from its socket go
- * straight to `RequestGathering`.
+ * Executes operations on the values of keys. Redis commands, transactions and scripts, blocking commands, and conditional HTTP writes all
+ * reach the store through this file. The only exception is simple quorum reads and writes, which a frontend passes straight from its parser
+ * to `RequestGathering`.
  *
  * An operation (`Work`) has one function that computes its result from the values. Its mode (`Way`) selects how the values are read
  * and how the result is written.
@@ -34,8 +34,8 @@ import { refusalOf } from '../replica/requests/version-check.ts';
 import { RequestGathering } from './request-gathering.ts';
 
 /**
- * The execution mode. The plain modes use quorum reads and writes without consensus. They access each key separately, so an operation can
- * use only the keys that it names.
+ * The execution mode. The `plain` modes use quorum reads and writes without consensus. They access each key separately, so an operation can
+ * use only the keys that it declares.
  */
 export type Way =
   /** An atomic update of all keys, under consensus. */
@@ -44,27 +44,30 @@ export type Way =
   | 'read'
   /** Reads from R replicas. */
   | 'plain read'
-  /** Writes to W replicas, without reading the values. */
+  /** A blind write to W replicas: the current values are not read. */
   | 'plain write'
-  /** Reads keys, then deletes them with quorum writes that supersede the versions read. A key's siblings count as one value. */
+  /**
+   * Reads the keys, then deletes them with quorum writes that supersede the versions that were read. A key's siblings are treated as one
+   * value.
+   */
   | 'plain delete'
   /**
-   * Reads a value and rewrites it with a new expiry, for active-active keys (core/ring/homes.ts). The write's timestamp is a few
-   * seconds in the past, so it replaces no concurrent write.
+   * Reads a value and rewrites it with a new expiry. Used for active-active keys (core/ring/homes.ts). The write is backdated by a few
+   * seconds, so that it does not overwrite a concurrent write.
    */
   | 'touch'
-  /** Reads no value. */
+  /** Accesses no key. */
   | 'no key';
 
 export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decide'> {
   readonly way: Way;
-  /** Computes the answer and the changes. May be called repeatedly; see `RepeatedDecision`. */
+  /** Computes the reply and the writes. It may be called more than once; see `RepeatedDecision`. */
   readonly decide: (held: KeysToChange, time: TimeBounds) => DecisionOnKeys<Answer> | 'unfinished';
-  /** For plain reads, and for plain writes that follow no read. */
+  /** Request options for quorum reads and blind writes. */
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context'> | undefined;
-  /** Called with the outcome of each plain read. Returns the outcome, or a refusal to replace it. */
+  /** Called with the outcome of each quorum read. It returns either that outcome or a refusal to use instead. */
   readonly onRead?: (read: ReadOutcome) => ReadOutcome;
-  /** Called with the outcome of each plain write and its index in `changes`: some writes may be stored while others fail. */
+  /** Called with the outcome of each quorum write and its index in `changes`. Some writes may succeed while others fail. */
   readonly onWritten?: (outcome: WriteOutcome, at: number) => void;
 }
 
@@ -72,13 +75,13 @@ export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decid
 export interface Store {
   readonly node: NodeApi;
   readonly gathering: RequestGathering;
-  /** Wall milliseconds. */
+  /** Returns the wall-clock time in milliseconds. */
   readonly wallNow: () => number;
   /** Calls `callback` after at least `delayMs`, which is at most 2^31 - 1; returns a function that cancels the timer. */
   readonly after: (delayMs: number, callback: () => void) => () => void;
 }
 
-/** The store of a frontend in a real process. Plain reads and writes go to `requests`. */
+/** Creates a `Store` that uses real timers. Quorum reads and writes are sent to `requests`. */
 export function storeOf(node: NodeApi, wallNow: () => number, requests = node.requests): Store {
   const after: Store['after'] = (delayMs, callback) => {
     // The timer must not keep the process alive.
@@ -88,7 +91,7 @@ export function storeOf(node: NodeApi, wallNow: () => number, requests = node.re
   return { node, gathering: new RequestGathering(requests), wallNow, after };
 }
 
-/** Runs an operation. If `decide` throws, an atomic update is refused; in any other mode the promise rejects. */
+/** Executes an operation. If `decide` throws during an atomic update, the outcome is `refused`. In any other mode, the promise rejects. */
 export function carryOut<Answer>(store: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
   switch (work.way) {
     case 'change':
@@ -107,7 +110,7 @@ async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise
     return work.decide(held, time);
   };
   const outcome = await node.changeTogether({ ...work, decide });
-  // If the retry was refused before it checked for earlier attempts, their outcome is still unknown.
+  // If the retry was refused before it could check for earlier attempts, the outcome of those attempts is still unknown.
   const isOpen = outcome.kind === 'refused' && !isDecided;
   return isOpen ? { ...outcome, kind: 'unknown', attempts: work.retryOf ?? [] } : outcome;
 }
@@ -131,7 +134,7 @@ async function plainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Pro
   );
   if (failed?.kind === 'unavailable') return { ...failed, kind: 'refused' };
   const trees = reads.map((read) => store.node.pagesOf(read));
-  // `decide` usually passes the same arrays that the operation named, so try identity before comparing bytes.
+  // `decide` usually passes the same array objects that the operation declared, so compare by identity before comparing bytes.
   const placeOf = (each: Uint8Array): number =>
     keys.includes(each) ? keys.indexOf(each) : keys.findIndex((named) => equalBytes(named, each));
   const held = (each: Uint8Array): HeldValue | undefined => {
@@ -142,7 +145,8 @@ async function plainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Pro
   };
   const pages = trees.filter((tree) => tree !== undefined);
   const decision = await decided(store, work, { held, pages: pages[0] && PagesBehind.all(pages) });
-  // RPCs are aborted when the membership changes, and pages of an older version may have been freed.
+  // A page of a large collection could not be fetched, so retry once. A membership change may have aborted the RPC, or the version that was
+  // read may have been replaced and its pages freed.
   if (decision === undefined) return tries > 1 ? await plainly(store, work, tries - 1) : withoutPages;
   if (decision.changes.length === 0) return done(decision);
   if (way === 'touch' && pages.length > 0) return notTouched;
@@ -177,7 +181,10 @@ function readEach(
   });
 }
 
-/** Applies changes as plain writes, and resolves to the worst failure. `readOf` returns the earlier read of a key. */
+/**
+ * Applies changes as quorum writes. Resolves to the most severe failure, or undefined if all succeed. `readOf` returns the earlier read of
+ * a key.
+ */
 function writeEach(
   { gathering }: Store,
   work: Work<unknown>,
@@ -187,7 +194,7 @@ function writeEach(
   let missing = changes.length;
   let failure: ChangeOutcome<never> | undefined;
   return new Promise((resolve) => {
-    // The write was passed to the node, so its outcome is unknown.
+    // The write had already been passed to the node when the exception was thrown, so its outcome is unknown.
     const onThrown = (error: unknown): void =>
       resolve({ kind: 'unknown', ...refusalOf(error), attempts: [] });
     for (const [at, changed] of changes.entries()) {
@@ -209,10 +216,10 @@ function plainWriteOf(
   read: ReadOutcome | undefined,
   onOutcome: (outcome: WriteOutcome) => void,
 ): WriteRequest {
-  // The write wins over the version that was read, even if clocks are wrong.
+  // The context makes the write supersede the version that was read, even if the clocks are skewed.
   const context = options?.context ?? (read && newestOf(read)?.dot);
   if (change.kind === 'delete') return deleteFor({ key, client, context }, onOutcome);
-  // A write after a read is a `touch`, which keeps the value's bytes.
+  // Only a `touch` writes a value after a read, and it rewrites the value that it read.
   const version = read?.kind === 'found' ? read.version : undefined;
   const content = version ?? change;
   assert('value' in content && change.kind !== 'keep', 'expected an inline value in a plain write');
@@ -237,7 +244,10 @@ function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
     : { ...time, latestMs: Math.max(latestMs, time.nowMs) };
 }
 
-/** Runs `decide` on the values that were read, and yields between time slices. Undefined if a page cannot be fetched. */
+/**
+ * Runs `decide` on the values that were read, yielding between time slices. Resolves to undefined if a page of a large collection cannot be
+ * fetched.
+ */
 async function decided<Answer>(
   store: Store,
   { decide, way }: Work<Answer>,

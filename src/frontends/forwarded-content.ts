@@ -1,5 +1,5 @@
 /**
- * The encoding of requests and replies that frontends forward between regions (replica/regions/home-requests.ts): a JSON head,
+ * The encoding of requests and replies that frontends forward between regions (replica/regions/home-requests.ts): a JSON header (`head`),
  * followed by binary parts.
  *
  *   u32 length · head (JSON) · for each part: u32 length · bytes
@@ -25,12 +25,12 @@ export function packed<Head extends object>({ head, parts }: ForwardedContent<He
   return writer.frame;
 }
 
-/** The parts are views. Throws `FRAME_INVALID` for bytes that `packed` has not made. */
+/** Decodes the output of `packed`. The parts are views into `content`, not copies. Throws `FRAME_INVALID` if the bytes are truncated. */
 export function unpacked<Head extends object>(content: Uint8Array): ForwardedContent<Head> {
   const reader = new FieldReader(
     content,
     0,
-    (fault) => new StoreError('FRAME_INVALID', `a request ${fault}`),
+    (fault) => new StoreError('FRAME_INVALID', `a forwarded message ${fault}`),
   );
   const head = JSON.parse(decoder.decode(reader.bytes(reader.uint32()))) as Head;
   const parts: Uint8Array[] = [];
@@ -39,8 +39,8 @@ export function unpacked<Head extends object>(content: Uint8Array): ForwardedCon
 }
 
 /**
- * The home region of these keys, which executes their writes; undefined if that is the local region. `keys` are store-level keys. Throws
- * `BAD_REQUEST` if the keys have different home regions.
+ * Returns the home region of these keys: the region that executes their writes. Returns undefined if that is the local region. `keys` must
+ * be in their stored form. Throws `BAD_REQUEST` if the keys have different home regions.
  */
 export function homeAwayOf(node: NodeApi, keys: readonly Uint8Array[]): string | undefined {
   const { home } = node.members.regions;

@@ -6,17 +6,17 @@
 import { clientLimits } from './client-limits.ts';
 
 export interface ClientSocket {
-  /** Wall time of the last use; undefined while a request is running. */
+  /** The wall-clock time at which the connection was last used; undefined while a request is running. */
   readonly idleSinceMs: number | undefined;
   destroy(): void;
 }
 
-/** Closes some of the connections that have been idle longest; false when none is idle. */
+/** Closes a batch of the connections that have been idle longest. Returns false if no connection is idle. */
 export function closeLongestIdle(connections: Iterable<ClientSocket>, nowMs: number): boolean {
   const idle: { readonly connection: ClientSocket; readonly sinceMs: number }[] = [];
   for (const connection of connections) {
     const sinceMs = connection.idleSinceMs;
-    // A client between two requests doesn't count as idle yet.
+    // A short pause between two requests does not make a client idle.
     if (sinceMs !== undefined && nowMs - sinceMs >= clientLimits.idleMsMin)
       idle.push({ connection, sinceMs });
   }

@@ -1,9 +1,9 @@
 /**
  * Lists keys for a user who may read only some of them.
  *
- * A page's cursor reveals the position of the next key, even of a forbidden key. So here a page ends at a key that the user may
- * read, or at the end of the store. A long scan through forbidden keys stops after a time limit, at one of a few thousand fixed
- * positions.
+ * An ordinary cursor reveals the position of the next key, even if the user may not read that key. So the cursors returned here point to a
+ * readable key, unless the scan is complete. If a scan through unreadable keys reaches its time limit, the cursor is rounded down to one of
+ * a few thousand fixed positions.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -13,11 +13,11 @@ import type { NodeApi } from '../replica/node-api.ts';
 import type { KeyEntry, ScanOutcome, ScanRequest } from '../replica/requests/request-outcomes.ts';
 import { clientLimits } from './client-limits.ts';
 
-/** The positions at which a long scan may stop, as a mask for the upper half of a token. */
+/** Mask that rounds the upper half of a token down to one of the fixed cursor positions. */
 const roundPositions = 0xfff00000;
 
 /**
- * Returns a page of about `limit` keys that pass `isShown`. Its cursor `next` depends only on those keys, unless the time limit was
+ * Returns a page of about `limit` keys for which `isShown` is true. The cursor `next` depends only on such keys, unless the time limit was
  * reached.
  */
 export async function scanReadable(

@@ -15,7 +15,7 @@ import {
 } from '../replica/requests/client-request.ts';
 import type { ReadOutcome } from '../replica/requests/request-outcomes.ts';
 
-/** Cached in a constant: `limits` has so many fields that one property lookup takes as long as the rest of `read`. */
+/** Copied into a constant because `limits` has so many fields that one property lookup takes as long as the rest of `read`. */
 const { keysAtOnceMax } = limits;
 
 interface Gathered {
@@ -44,7 +44,7 @@ export class RequestGathering {
     else this.#sendLater();
   }
 
-  /** `read` for a caller without a request object of its own. */
+  /** Promise-based variant of `read`. */
   get(request: KeyRequest): Promise<ReadOutcome> {
     return new Promise((onOutcome, onThrown) =>
       this.read(Object.assign(readFor(request, onOutcome), { onThrown })),

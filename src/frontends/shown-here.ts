@@ -1,7 +1,7 @@
 /**
- * A write is forwarded to its key's home region. This module delays the reply until the write has replicated back to this region, so that
- * the client never reads an older value afterwards. The home region sends the record with the reply or before it, so the wait is usually
- * negligible. If the record does not arrive, the reply is sent anyway after `shownHereMsMax`.
+ * Provides read-your-writes for writes that are forwarded to their key's home region. The reply is delayed until the write has replicated
+ * back to this region, so that the client never reads an older value afterwards. The home region sends the record with its reply or
+ * earlier, so the wait is usually negligible. If the record does not arrive within `shownHereMsMax`, the reply is sent anyway.
  */
 
 import { compareDots, type Dot } from '../core/record/dot.ts';
@@ -12,9 +12,12 @@ import { clientLimits } from './client-limits.ts';
 
 /** A key's state after a write. */
 export interface ChangedKey {
-  /** Its name in the store. */
+  /** The key in its stored form. */
   readonly key: Uint8Array;
-  /** Undefined for a key that was deleted from its key group (keys stored in one record), since such a key leaves no tombstone. */
+  /**
+   * The id of the written version. It is undefined if the key was deleted from a key group (keys stored in one record), since such a delete
+   * leaves no tombstone.
+   */
   readonly dot: Dot | undefined;
   readonly isGone: boolean;
 }
@@ -24,7 +27,7 @@ export async function untilShownHere(
   { node, after }: Pick<Store, 'node' | 'after'>,
   changes: readonly ChangedKey[],
 ): Promise<void> {
-  /** One key per record is enough: all keys of a key group arrive in one record. */
+  /** Waiting for one key per record is enough, since all keys of a key group arrive in one record. */
   const awaited = new Map<string, ChangedKey>();
   for (const change of changes) {
     const record = keyText(keyBytes(node.groupOf(change.key) ?? change.key));

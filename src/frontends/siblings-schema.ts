@@ -12,10 +12,10 @@ import { clientLimits } from './client-limits.ts';
 const { siblingPrefixesMax, siblingPrefixLengthMax } = clientLimits;
 const listError =
   `must be a list of 1 to ${siblingPrefixesMax} key prefixes, such as ["cart/"]; ` +
-  'for none, omit the field';
+  'omit the field to disable siblings';
 const entryError =
-  'must be a key prefix, such as "cart/", or {"prefix":"cart/","redis":"newest"}, with "refuse" or "newest"';
-const prefixError = `must be a key prefix of 1 to ${siblingPrefixLengthMax} characters, without a * at its end`;
+  'must be a key prefix, such as "cart/", or an object such as {"prefix":"cart/","redis":"newest"}, where "redis" is "refuse" or "newest"';
+const prefixError = `must be a key prefix of 1 to ${siblingPrefixLengthMax} characters, without a trailing *`;
 
 const prefixSchema = z
   .string()
@@ -40,23 +40,24 @@ const entrySchema = z
     typeof entry === 'string' ? { prefix: entry, redis: 'refuse' } : entry,
   );
 
-/** A list, perhaps an empty one. */
+/** The schema for a list of prefixes, which may be empty. */
 export const siblingListSchema = z
   .array(entrySchema, { error: listError })
   .max(siblingPrefixesMax, { error: listError })
   .superRefine((entries, context) => {
-    // Skip the check after earlier errors: invalid entries are not transformed, and an overlong list would take quadratic time.
+    // Skip the overlap check if there are earlier errors. Invalid entries have not been transformed, and checking an overlong list would
+    // take quadratic time.
     if (context.issues.length > 0) return;
     entries.forEach(({ prefix }, index) => {
       const other = entries.findIndex((each, at) => at !== index && prefix.startsWith(each.prefix));
-      // Of two equal prefixes only the later one is reported.
+      // If two prefixes are equal, report only the second.
       if (other < 0 || (entries[other]?.prefix === prefix && other > index)) return;
       const message = `must not begin with siblings[${other}], which already covers its keys: remove one of the two`;
       context.addIssue({ code: 'custom', path: [index], message });
     });
   });
 
-/** In a nodes file the field is left out if no key keeps siblings. */
+/** The schema for a nodes file, where the list must not be empty. If no key keeps siblings, the field is omitted. */
 export const siblingsSchema = siblingListSchema.min(1, { error: listError });
 
 /** Converts the prefixes back to the format of a nodes file. */

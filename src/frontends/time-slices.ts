@@ -1,9 +1,11 @@
-/** Cooperative scheduling for long loops of a frontend, so that heartbeats and other clients are served meanwhile. */
+/** Cooperative scheduling for long-running loops in a frontend, so that they do not starve heartbeats and other clients. */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { clientLimits } from './client-limits.ts';
 
-/** Use as `if (slices.isOver) await slices.next()`. Short work never yields. */
+/**
+ * Divides a loop into time slices. Use it as `if (slices.isOver) await slices.next()`. A loop that finishes within one slice never yields.
+ */
 export class TimeSlices {
   #endMs = performance.now() + clientLimits.partMsMax;
 

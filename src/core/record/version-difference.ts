@@ -1,18 +1,19 @@
 /**
- * Compares the version lists of two replicas for the same tokens, and finds the tokens to fetch from the peer.
+ * Compares two replicas' lists of record versions for the same tokens (key hashes), and finds the tokens to fetch from the peer.
  *
- * The lists have no keys and no writer ids, so they cannot always show which version wins. Every peer version that is neither
- * identical nor provably older is fetched, and the merge decides. Two keys may share a token; their versions are then compared as a
- * set. (If each side holds only one of the two keys, the side with the older version fetches first, and its peer finds the remaining
- * difference in its next anti-entropy session.)
+ * The lists contain neither keys nor writer ids, so they cannot always show which version wins. A peer version is therefore fetched unless
+ * it is identical or provably older, and merging it decides the winner.
+ *
+ * Two keys may share a token; their versions are then compared as a set. If each replica holds only one of the two keys, the replica with
+ * the older version fetches first. Its peer finds the remaining difference in its next anti-entropy session.
  */
 
 import { compareTokens, type Token } from '../ring/token.ts';
 import type { SummedVersion } from '../tree/version-sum.ts';
 
 /**
- * The tokens to fetch, ascending. Both lists are in token order and complete for the same tokens. Versions in
- * `theirs` with timestamps later than `upToMs` are ignored, since most of them are still in flight.
+ * Returns the tokens to fetch, in ascending order. Both lists must be sorted by token and cover the same tokens completely. Versions in
+ * `theirs` with timestamps later than `upToMs` are ignored, since most of those writes are still in flight.
  */
 export function tokensToFetch(lists: {
   readonly own: readonly SummedVersion[];
@@ -37,7 +38,7 @@ export function tokensToFetch(lists: {
 
 const noToken: Token = { high: 0, low: 0 };
 
-/** The index after the last version with a token; `index` itself if there is none. */
+/** Returns the end (exclusive) of the run of versions with `token` that starts at `index`; `index` itself if the run is empty. */
 function endOfToken(versions: readonly SummedVersion[], index: number, token: Token): number {
   let end = index;
   for (; end < versions.length; end++) {

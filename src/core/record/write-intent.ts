@@ -1,16 +1,16 @@
 /**
- * A write intent holds the before image and the after image of one key in a multi-key transaction. It points to a ledger: an internal
- * key that stores transaction records (transactions/ledger.ts). The transaction record decides which image is valid, so all keys
- * change at the moment of the commit.
+ * A write intent holds the before image and the after image of one key in a multi-key transaction. It points to a ledger: an internal key
+ * that stores transaction records (transactions/ledger.ts). The transaction record decides which image is valid, so all keys change
+ * atomically at commit.
  *
  *   value  0  u8   format, 1
- *          1  u8   length of the key of the ledger
- *          2       that key
+ *          1  u8   length of the ledger's key
+ *          2       the ledger's key
  *             u32  length of the before image; 0 if there was none
  *                  the before image, then the after image if the transaction writes the key
  *
- * Both images are whole records, with history, expiry or tombstone. The intent itself is a consensus version, and is never a tombstone
- * or expired, so no replica collects it.
+ * Both images are complete records, including any history, expiry or tombstone flag. The intent itself is written through consensus. It is
+ * never a tombstone and never expires, so no replica garbage-collects it.
  */
 
 import type { Checksum } from '../crc32.ts';
@@ -32,7 +32,7 @@ export interface WriteIntent {
   readonly after: StoredRecord | undefined;
 }
 
-/** Which image of an intent counts. */
+/** Which image of an intent is valid: `before` if the transaction aborted, `after` if it committed. */
 export type Resolution = 'before' | 'after';
 
 export function encodeIntent(
@@ -47,20 +47,23 @@ export function encodeIntent(
   writer.uint32(beforeBytes);
   if (before !== undefined) writer.bytes(before.bytes);
   if (isChanged) writer.bytes(after.bytes);
-  // The history names only the version that the intent replaces; its images hold the rest.
+  // The intent's history lists only the version that it replaces. Older ancestors are in the histories of the two images.
   const { ancestors } = historyAfter(before && { ...before.version.dot, history: undefined });
   const history = { ancestors, isWhole: false, repeats: false };
   return encodeRecord({ key, dot, value: writer.frame, history, isIntent: true }, checksum);
 }
 
-/** Throws `FORMAT_UNSUPPORTED` for another format, and `RECORD_INVALID` for invalid bytes. */
+/** Decodes a write intent. Throws `FORMAT_UNSUPPORTED` for an unknown format, and `RECORD_INVALID` for malformed bytes. */
 export function decodeIntent({ token, version: { value } }: StoredRecord): WriteIntent {
   if (value[0] !== format)
-    throw new StoreError('FORMAT_UNSUPPORTED', `a write intent of format ${value[0]}; this version reads 1`);
+    throw new StoreError(
+      'FORMAT_UNSUPPORTED',
+      `write intent has unsupported format ${value[0]}; this release reads only format 1`,
+    );
   const reader = new FieldReader(
     value,
     1,
-    (fault) => new StoreError('RECORD_INVALID', `open version ${fault}`),
+    (fault) => new StoreError('RECORD_INVALID', `write intent ${fault}`),
   );
   const ledger = reader.bytes(reader.uint8());
   const recordIn = (length: number): StoredRecord | undefined =>
@@ -69,7 +72,7 @@ export function decodeIntent({ token, version: { value } }: StoredRecord): Write
   return { ledger, before, after: recordIn(reader.restBytes) ?? before };
 }
 
-/** The record itself, or both images of an intent. */
+/** Returns the records that `record` may resolve to: both images if it is a write intent, otherwise the record itself. */
 export function possibleRecords(record: StoredRecord): readonly StoredRecord[] {
   if (!record.isIntent) return [record];
   const { before, after } = decodeIntent(record);

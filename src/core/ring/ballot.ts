@@ -31,37 +31,37 @@ export function isBelow(one: Ballot, other: Ballot): boolean {
   return one.node === other.node ? one.incarnation < other.incarnation : one.node < other.node;
 }
 
-/** The vote after a promise to `ballot`; undefined if a higher ballot was already promised. */
+/** Returns the acceptor state after promising `ballot`; undefined if an equal or higher ballot was already promised. */
 export function promisedTo(vote: Vote | undefined, ballot: Ballot): Vote | undefined {
   if (vote !== undefined && !isBelow(vote.promised, ballot)) return undefined;
   return { ...vote, promised: ballot };
 }
 
-/** The vote after accepting a proposal; undefined if a higher ballot was already promised. */
+/** Returns the acceptor state after accepting `proposal`; undefined if a higher ballot was already promised. */
 export function acceptedIn(vote: Vote | undefined, proposal: Proposal): Vote | undefined {
   if (vote !== undefined && isBelow(proposal.ballot, vote.promised)) return undefined;
   return { promised: proposal.ballot, accepted: proposal };
 }
 
-/** A voter that replies to a proposer, and the disk that stores its vote. */
+/** An acceptor that has replied to a proposer, and the disk that stores its vote. */
 export interface Voter {
   readonly id: NodeId;
-  /** The generation (id) of its disk, which changes when the disk is replaced. */
+  /** The id of the node's disk. It changes when the disk is replaced. */
   readonly disk: string;
-  /** Whether this is the first disk of the node. */
+  /** Whether the node still has its original disk. */
   readonly isFirstDisk: boolean;
 }
 
 /**
- * Whether this voter's vote counts. After a disk replacement, a node cannot vote until a cluster record names the new disk, since the
- * node may have cast a different vote that was lost with the old disk.
+ * Whether this voter's vote is valid. After a disk replacement, a node cannot vote until a cluster record lists the new disk, since it may
+ * have cast a conflicting vote that was lost with the old disk.
  */
 export function isEntitled({ members }: ClusterRecord, { id, disk, isFirstDisk }: Voter): boolean {
   const known = members.find((member) => member.id === id)?.disk ?? '';
   return known === '' ? isFirstDisk : known === disk;
 }
 
-/** Whether the replies form a quorum: either all voters replied, or the replies that count (`isEntitled`) are a majority of all voters. */
+/** Whether the replies form a quorum: either all voters replied, or a majority of them cast valid votes (`isEntitled`). */
 export function isMajority(
   record: ClusterRecord,
   voters: readonly NodeId[],

@@ -1,12 +1,12 @@
 /**
- * Finds the cheapest chain of transfers that moves one unit from a member with too many to a member with too few: the
- * augmenting path of min-cost flow (Ford & Fulkerson 1962), found by label correction.
+ * Finds the cheapest chain of transfers that moves one unit (such as a partition replica) from a member with a surplus to a member with a
+ * deficit. This is the augmenting path of min-cost flow (Ford & Fulkerson 1962), found by a label-correcting search (Bellman-Ford).
  *
- * An edge may have a negative cost, if it undoes a more expensive edge, but there must be no negative cycle. Among equally
- * cheap chains the shortest wins, so a chain never makes conflicting changes to one partition.
+ * An edge has a negative cost if it undoes an earlier, costly transfer, but there must be no negative cycle. Among equally cheap chains the
+ * shortest is chosen, so a chain never makes conflicting changes to one partition.
  */
 
-/** In `partition`, `to` replaces `from`. */
+/** One transfer in a chain: member `to` replaces member `from` in `partition`. */
 interface ChainStep {
   readonly from: number;
   readonly to: number;
@@ -18,10 +18,10 @@ export interface Chain {
   readonly steps: readonly ChainStep[];
 }
 
-/** Receives one outgoing edge of the member under consideration. */
+/** Callback that receives one outgoing edge of the member being visited. */
 export type OfferStep = (to: number, partition: number, cost: number) => void;
 
-/** Greater than any number of edges, so that a lower cost wins over a shorter chain. */
+/** The factor that edge costs are scaled by. It exceeds the length of any chain, so cost is compared first and length only breaks ties. */
 const costWeight = 1 << 12;
 
 export function cheapestChain(options: {
@@ -29,7 +29,7 @@ export function cheapestChain(options: {
   readonly members: number;
   readonly sources: readonly number[];
   readonly isTarget: (member: number) => boolean;
-  /** Offers each outgoing edge of the member. */
+  /** Calls `offer` for each outgoing edge of member `from`. */
   readonly offerSteps: (from: number, offer: OfferStep) => void;
 }): Chain | undefined {
   const { members, sources, isTarget, offerSteps } = options;

@@ -1,18 +1,20 @@
 /**
  * The cluster id: 128 random bits that distinguish clusters created from the same nodes file.
  *
- * The members store it in the cluster record as soon as all of them are connected and support `levelFor.clusterIds`. A majority
- * would not be enough: nodes with empty disks could choose a second id, and shut out the members that have the data.
+ * The members store the id in the cluster record (the cluster's configuration) as soon as all of them are connected and support
+ * `levelFor.clusterIds`. A majority would not be enough: nodes with empty disks could choose a second id, and lock out the members that
+ * have the data.
  */
 
 import type { OtherRegion } from './regions.ts';
 
 /**
- * The id of a cluster that starts at a compatibility level that supports ids (`NodeConfig.foundingLevel`). Only simulated clusters do that.
+ * The fixed id of a cluster whose initial compatibility level (`NodeConfig.foundingLevel`) already supports ids. Only the simulator creates
+ * such clusters.
  */
 export const presetClusterId = '0'.repeat(32);
 
-/** 32 hexadecimal digits. `below` is `Random.below`. */
+/** Generates a cluster id of 32 hexadecimal digits. Pass `Random.below` as the source of randomness. */
 export function newClusterId(below: (bound: number) => number): string {
   const word = (): string => below(2 ** 32).toString(16);
   return Array.from({ length: 4 }, () => word().padStart(8, '0')).join('');
@@ -23,8 +25,8 @@ export function isClusterId(text: string): boolean {
 }
 
 /**
- * Whether a peer has the expected cluster id: that of its region if it is in another region, and otherwise this node's cluster id. The
- * check also passes if neither node has a cluster id, or if the id of the peer's region is not known yet.
+ * Whether a peer presents the expected cluster id. A peer in this region must have this node's id, or no id if this node has none. A peer
+ * in another region must have that region's id; any id is accepted while that region's id is unknown.
  */
 export function isExpectedCluster(
   claimed: string | undefined,

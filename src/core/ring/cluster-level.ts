@@ -1,9 +1,9 @@
 /**
  * The compatibility level of a cluster: which messages its nodes may send, and which formats they may store.
  *
- * Nodes of several releases serve together during a rolling upgrade. So a new message or stored format has to wait until every
- * member can read it. The level is part of the cluster record. A node uses one cluster record at a time, so all members enable the
- * features of a new level in the same epoch.
+ * During a rolling upgrade, nodes run different releases side by side. So a new message or storage format must not be used until every
+ * member can read it. The level is stored in the cluster record (the cluster's configuration). A node uses one version of that record at a
+ * time, so all members enable the features of a new level in the same epoch.
  *
  *   if (placement.level >= levelFor.removedMembers) …
  *
@@ -15,11 +15,11 @@ export const firstLevel = 1;
 /** The latest level that this release supports. */
 export const latestLevel = 5;
 
-/** For each feature that earlier releases don't understand, the lowest level at which it may be used. */
+/** The minimum compatibility level for each feature that earlier releases do not support. */
 export const levelFor = {
-  /** The cluster record names removed members that may come back. */
+  /** The cluster record lists removed members that may still return. */
   removedMembers: 2,
-  /** Large collections are trees, whose pages are stored beside the records. */
+  /** Large collections are stored as trees, whose pages are kept separately from the records. */
   trees: 2,
   /** A group of keys is stored in one record. */
   groups: 2,
@@ -27,31 +27,35 @@ export const levelFor = {
   sharedSettings: 2,
   /** Multi-key transactions, with write intents and transaction records. */
   transactions: 3,
-  /** The cluster record names other regions. */
+  /** The cluster record lists other regions. */
   regions: 3,
   /**
-   * The fast path: a Paxos accept without a prepare. A replica accepts it only if it holds the version that the update was computed from.
+   * The fast path: a Paxos accept without a prepare. A replica accepts such an update only if it holds the version from which the update
+   * was computed.
    */
   fastPath: 4,
   /** Records have tagged optional fields, such as the time at which their value was written. */
   recordFields: 5,
-  /** Checkpoints have format 3, with the expiry and the top-level prefix (branch) of each key. */
+  /** Checkpoints use format 3, which stores the expiry and the top-level prefix of each key. */
   wideCheckpoints: 5,
   /** Replicas filter key listings by prefix, and can list the top-level prefixes of their keys. */
   keyFilters: 5,
-  /** Hints of plain writes are replayed to a quorum, and Paxos promises carry the cache eviction cutoff. */
+  /** Hinted blind (non-consensus) writes are replayed to a quorum, and Paxos promises carry the cache eviction cutoff. */
   lateWrites: 5,
-  /** The cluster record has a random id, which nodes compare before anything else. */
+  /** The cluster record has a random id, which nodes compare first when they connect. */
   clusterIds: 5,
-  /** Nodes store their latest confirmed timestamp, and heartbeats carry it while it is ahead of the wall clocks. */
+  /**
+   * Each node persists the latest timestamp that it has validated against a majority of the clocks. Heartbeats carry this timestamp while
+   * it is in the future.
+   */
   confirmedTimestamps: 5,
-  /** Heartbeats say which node is reported to Redis Sentinel clients as the master. */
+  /** Heartbeats carry the id of the node that is reported to Redis Sentinel clients as the master. */
   naming: 5,
-  /** One message asks a peer for the records of some keys and the fingerprints of other keys. */
+  /** A single read request can fetch full records for some keys and only digests for other keys. */
   mixedReads: 5,
   /** Probes carry gossip about other nodes, so a node need not probe all its peers at each heartbeat. */
   rumours: 5,
-  /** Nodes report the size of caches to one member, which sends the totals to all. */
+  /** Nodes report their cache sizes to one member, which broadcasts the totals. */
   cacheTotals: 5,
   /** Fields of a Redis hash can expire individually. */
   fieldExpiries: 5,

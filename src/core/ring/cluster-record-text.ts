@@ -1,5 +1,6 @@
 /**
- * The cluster record as JSON, for disks, for other nodes and for people. Owners are indexes into the member list, separated by spaces.
+ * The JSON form of the cluster record (the cluster's configuration), as stored on disk, sent to other nodes and shown to operators. The
+ * owners of a partition are written as space-separated indexes into the member list.
  *
  *   {"version":7,"founding":2771390862,"members":[{"id":"n1",…},…],"owners":["0 1 2","1 2 0",…],
  *    "next":{"owners":[…],"acceptLoss":false},"removed":[{"id":"n9",…}],
@@ -61,12 +62,12 @@ export function recordText(record: ClusterRecord): string {
   });
 }
 
-/** The CLI of every release that is still in use can read records up to this compatibility level. */
+/** The highest compatibility level that the CLIs of all releases still in use accept in a cluster record. */
 const levelOfCommands = 2;
 
 /**
- * compat(level 2): the record as sent to the CLI. The CLI of an earlier release refuses a record with a later
- * compatibility level, although it needs only the members. So the real level is sent separately.
+ * compat(level 2): the record as sent to the CLI, with its compatibility level capped. An older CLI rejects a record with a higher level,
+ * even though it needs only the member list. The real level is sent separately.
  */
 export function recordForCommands(record: ClusterRecord): unknown {
   return JSON.parse(recordText({ ...record, level: Math.min(record.level, levelOfCommands) }));
@@ -76,7 +77,7 @@ function settingsInOrder({ siblings, groups, wholeGroups }: SharedSettings): obj
   return { siblings: siblings?.map(prefixInOrder), groups, wholeGroups };
 }
 
-/** Fields without a value are left out by `JSON.stringify`. */
+/** Puts the fields in canonical order. `JSON.stringify` omits undefined fields. */
 function prefixInOrder({ prefix, redis, sinceMs, groups }: SiblingPrefix): object {
   return { prefix, redis, sinceMs, groups };
 }
@@ -102,7 +103,7 @@ function regionsInOrder(regions: Regions): object {
   };
 }
 
-/** The fields of a member. `JSON.stringify` leaves out fields without a value. */
+/** Puts a member's fields in canonical order. `JSON.stringify` omits undefined fields. */
 function inOrder({ id, weight, zone, address, clients, disk, node, wish }: ClusterMember): object {
   const ofWish = wish && {
     go: wish.go,
@@ -113,23 +114,23 @@ function inOrder({ id, weight, zone, address, clients, disk, node, wish }: Clust
   return { id, weight, zone, address, clients, disk, node, wish: ofWish };
 }
 
-/** Throws `RECORD_INVALID` with the reason. */
+/** Parses and validates a cluster record. Throws `RECORD_INVALID` if it is malformed. */
 export function parseRecord(text: string): ClusterRecord {
   const fields = fieldMap(parseJson(text));
   const members = listIn(fields, 'members').map(memberOf);
   if (members.length === 0 || members.length > limits.membersMax)
-    throw invalid('an invalid number of members');
-  if (new Set(members.map(({ id }) => id)).size < members.length) throw invalid('a duplicate member');
+    throw invalid(`expected 1 to ${limits.membersMax} members, got ${members.length}`);
+  if (new Set(members.map(({ id }) => id)).size < members.length) throw invalid('a member is listed twice');
   const ids = members.map(({ id }) => id);
   const owners = listIn(fields, 'owners').map((owning) => ownersIn(owning, ids));
   const { length } = owners;
   if (length === 0 || length > limits.partitionsMax || (length & (length - 1)) !== 0) {
-    throw invalid(`${length} partitions`);
+    throw invalid(`the partition count must be a power of two up to ${limits.partitionsMax}, got ${length}`);
   }
   const next = fields.get('next') === undefined ? undefined : fieldMap(fields.get('next'));
   const nextOwners = next && listIn(next, 'owners').map((owning) => ownersIn(owning, ids));
   if (nextOwners !== undefined && nextOwners.length !== length)
-    throw invalid('inconsistent numbers of partitions');
+    throw invalid('the current and next owners have different partition counts');
   const removed = fields.get('removed') === undefined ? [] : listIn(fields, 'removed').map(memberOf);
   const version = wholeIn(fields, 'version');
   return {
@@ -198,7 +199,7 @@ function regionsOf(fields: Fields): Regions {
 function homeOf(value: unknown): PrefixHome {
   const fields = fieldMap(value);
   const state = fields.get('state');
-  if (!isHomeState(state)) throw invalid(`${JSON.stringify(state)} as state of a home`);
+  if (!isHomeState(state)) throw invalid(`unknown home region state ${JSON.stringify(state)}`);
   return {
     prefix: textIn(fields, 'prefix'),
     home: textIn(fields, 'home'),
@@ -213,29 +214,29 @@ function homeOf(value: unknown): PrefixHome {
 function timeIn(fields: Fields, name: string): number {
   const value = fields.get(name);
   if (typeof value === 'number' && Number.isSafeInteger(value)) return value;
-  throw invalid(`${JSON.stringify(value)} as ${name}`);
+  throw invalid(`"${name}" must be an integer, got ${JSON.stringify(value)}`);
 }
 
 function nodeIdsIn(fields: Fields, name: string): readonly NodeId[] {
   return listIn(fields, name).map((id) => {
     if (typeof id === 'string' && isNodeId(id)) return id;
-    throw invalid(`${JSON.stringify(id)} in ${name}`);
+    throw invalid(`"${name}" must contain node ids, got ${JSON.stringify(id)}`);
   });
 }
 
 function namesIn(fields: Fields, field: string): readonly string[] {
   return listIn(fields, field).map((name) => {
     if (typeof name === 'string') return name;
-    throw invalid(`${JSON.stringify(name)} in ${field}`);
+    throw invalid(`"${field}" must contain strings, got ${JSON.stringify(name)}`);
   });
 }
 
 function prefixOf(fields: Fields): SiblingPrefix {
   const [redis, sinceMs] = [fields.get('redis'), fields.get('sinceMs')];
   if (redis !== 'refuse' && redis !== 'newest')
-    throw invalid(`the siblings for Redis ${JSON.stringify(redis)}`);
+    throw invalid(`"redis" must be "refuse" or "newest", got ${JSON.stringify(redis)}`);
   if (sinceMs !== undefined && !Number.isSafeInteger(sinceMs))
-    throw invalid(`${JSON.stringify(sinceMs)} as sinceMs`);
+    throw invalid(`"sinceMs" must be an integer, got ${JSON.stringify(sinceMs)}`);
   const prefix = textIn(fields, 'prefix');
   return {
     prefix,
@@ -249,7 +250,7 @@ function clusterIdIn(fields: Fields): { readonly id?: string } {
   const id = fields.get('id');
   if (id === undefined) return {};
   if (typeof id === 'string' && isClusterId(id)) return { id };
-  throw invalid(`${JSON.stringify(id)} as the id of a cluster`);
+  throw invalid(`a cluster id must be 32 hexadecimal digits, got ${JSON.stringify(id)}`);
 }
 
 function levelIn(fields: Fields): number {
@@ -262,7 +263,7 @@ function levelIn(fields: Fields): number {
 function memberOf(value: unknown): ClusterMember {
   const fields = fieldMap(value);
   const weight = fields.get('weight');
-  if (!isWeight(weight)) throw invalid(`the weight ${JSON.stringify(weight)}`);
+  if (!isWeight(weight)) throw invalid(`"weight" must be a positive number, got ${JSON.stringify(weight)}`);
   const wish = fields.get('wish');
   return {
     id: nodeIdIn(fields, 'id'),
@@ -278,8 +279,10 @@ function memberOf(value: unknown): ClusterMember {
 
 function wishOf(fields: Fields): MemberWish {
   const [go, weight] = [fields.get('go'), fields.get('weight')];
-  if (go !== undefined && go !== 'leave' && go !== 'remove') throw invalid(`the wish ${JSON.stringify(go)}`);
-  if (weight !== undefined && !isWeight(weight)) throw invalid(`the weight ${JSON.stringify(weight)}`);
+  if (go !== undefined && go !== 'leave' && go !== 'remove')
+    throw invalid(`"wish.go" must be "leave" or "remove", got ${JSON.stringify(go)}`);
+  if (weight !== undefined && !isWeight(weight))
+    throw invalid(`"wish.weight" must be a positive number, got ${JSON.stringify(weight)}`);
   return {
     ...(go === undefined ? {} : { go }),
     ...(weight === undefined ? {} : { weight }),
@@ -296,7 +299,7 @@ function ownersIn(text: unknown, ids: readonly NodeId[]): readonly NodeId[] {
   const numbers = typeof text === 'string' ? text.split(' ').map(Number) : [];
   const owners = numbers.flatMap((number) => ids[number] ?? []);
   if (owners.length === 0 || new Set(owners).size < numbers.length) {
-    throw invalid(`the owners ${JSON.stringify(text)}`);
+    throw invalid(`owners must be distinct member indexes, got ${JSON.stringify(text)}`);
   }
   return owners;
 }
@@ -305,42 +308,43 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw invalid('text that is not JSON', error);
+    throw invalid('malformed JSON', error);
   }
 }
 
 function fieldMap(value: unknown): Fields {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw invalid('no fields');
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw invalid('expected a JSON object');
   return new Map(Object.entries(value));
 }
 
 function listIn(fields: Fields, name: string): readonly unknown[] {
   const value = fields.get(name);
-  if (!Array.isArray(value)) throw invalid(`no list of ${name}`);
+  if (!Array.isArray(value)) throw invalid(`"${name}" must be an array`);
   return value;
 }
 
 function textIn(fields: Fields, name: string): string {
   const value = fields.get(name);
-  if (typeof value !== 'string') throw invalid(`no text as ${name}`);
+  if (typeof value !== 'string') throw invalid(`"${name}" must be a string`);
   return value;
 }
 
 function nodeIdIn(fields: Fields, name: string): NodeId {
   const value = textIn(fields, name);
-  if (!isNodeId(value)) throw invalid(`${JSON.stringify(value)} as ${name}`);
+  if (!isNodeId(value)) throw invalid(`"${name}" must be a node id, got ${JSON.stringify(value)}`);
   return value;
 }
 
 function wholeIn(fields: Fields, name: string): number {
   const value = fields.get(name);
   if (typeof value !== 'number' || !Number.isInteger(value) || value < 0 || value >= 2 ** 32) {
-    throw invalid(`${JSON.stringify(value)} as ${name}`);
+    throw invalid(`"${name}" must be an unsigned 32-bit integer, got ${JSON.stringify(value)}`);
   }
   return value;
 }
 
 function invalid(what: string, cause?: unknown): StoreError {
   const options = cause === undefined ? {} : { cause };
-  return new StoreError('RECORD_INVALID', `a cluster record has ${what}`, options);
+  return new StoreError('RECORD_INVALID', `invalid cluster record: ${what}`, options);
 }

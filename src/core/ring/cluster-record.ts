@@ -1,18 +1,18 @@
 /**
  * The cluster record is the ring configuration: the members, and the owners of each partition. Each version is chosen by consensus.
  *
- * Version 1, the founding record, is derived from the nodes file (nodes.json) alone. Every later version is made from its predecessor
- * by a function in this file. Until the first online membership change, the nodes file still defines the members, and it can be edited
- * while all nodes are stopped.
+ * Version 1, the founding record, is derived from the nodes file (nodes.json) alone. Every later version is derived from its predecessor by
+ * a function in this file. Until the first online membership change, the nodes file still defines the members, and it can be edited while
+ * all nodes are stopped.
  *
- * A change of owners takes two versions (joint consensus). The first lists the next owners beside the current owners. While the next owners
- * fetch their records, every request needs a quorum in both sets (`Holders`). The second version keeps only the next owners.
+ * A change of owners takes two versions (joint consensus). The first lists both the current and the next owners. While the next owners
+ * fetch their data, every request needs a quorum in both sets (`Holders`). The second version keeps only the next owners.
  *
- * Membership changes are first staged without taking effect (`MemberWish`). `planOf` previews the moves that they need, and `applied`
- * starts exactly these moves.
+ * Membership changes are first staged without taking effect (`MemberWish`). `planOf` previews the partition moves that they require, and
+ * `applied` starts exactly those moves.
  *
- * A removed member may merely be unreachable, and may have the only copy of acknowledged writes. So the record keeps its name for a
- * while (the member is "awaited"). If it comes back, it is admitted, hands over its data, and exits.
+ * A removed member may merely be unreachable, and may have the only copy of acknowledged writes. So the record lists it under `removed` for
+ * a while. If the member returns, it may connect, hands over its data, and exits.
  */
 
 import { badRequest, StoreError } from '../errors.ts';
@@ -24,7 +24,7 @@ import type { PrefixHome, Regions } from './regions.ts';
 
 /** A staged change to a member, which takes effect with the next change of owners. */
 export interface MemberWish {
-  /** `leave`: the member hands over its records, and then leaves. `remove`: it is already gone. */
+  /** `leave`: the member hands over its data, and then leaves. `remove`: the member is down, and is removed without a handover. */
   readonly go?: 'leave' | 'remove';
   /** The member that takes over exactly the partitions of this member. */
   readonly replacedBy?: NodeId;
@@ -33,13 +33,13 @@ export interface MemberWish {
 }
 
 export interface ClusterMember extends Member {
-  /** `host:port` for peers. */
+  /** The `host:port` that peers connect to. */
   readonly address: string;
-  /** `host:port` for clients. */
+  /** The `host:port` that clients connect to. */
   readonly clients: string;
   /**
-   * The generation (id) of the member's disk; empty if it was unknown when this version was made. A member with a replaced disk
-   * cannot vote until a version names the new disk.
+   * The id of the member's disk; empty if it was unknown when this version was created. A member whose disk was replaced cannot vote until
+   * a new version lists the new disk.
    */
   readonly disk: string;
   readonly wish?: MemberWish;
@@ -49,7 +49,7 @@ type Owners = readonly (readonly NodeId[])[];
 
 export interface ClusterRecord {
   readonly version: number;
-  /** See `cluster-id.ts`; absent until all members have been connected at a compatibility level that supports cluster ids. */
+  /** The cluster id (cluster-id.ts). It is assigned once all members are connected and the compatibility level supports ids. */
   readonly id?: string;
   /** The fingerprint of the cluster's initial placement. Clusters created from identical nodes files have the same fingerprint. */
   readonly founding: number;
@@ -63,17 +63,18 @@ export interface ClusterRecord {
   /** The next owners, while a change is in progress. */
   readonly next?: {
     readonly owners: Owners;
-    /** The new owners don't wait for members that are down, although these may have the only copy of a write. */
+    /** If true, the new owners do not wait for members that are down, even though those members may have the only copy of a write. */
     readonly acceptLoss: boolean;
   };
-  /** Removed members that may come back to hand over their records. They own nothing, and have no vote. */
+  /** Removed members that may still return to hand over their data. They own no partitions, and cannot vote. */
   readonly removed?: readonly ClusterMember[];
   /** Settings that an operator has changed at runtime. They override the settings in each node's nodes file. */
   readonly settings?: SharedSettings;
   /** Other regions, and the home regions of keys; absent if this cluster is the only region. */
   readonly regions?: Regions;
   /**
-   * Kept after all other regions were removed. It lists the active-active prefixes, and the removed regions that must still be notified.
+   * What remains of `regions` after all other regions were removed: the active-active prefixes, and the removed regions that must still be
+   * notified of their removal.
    */
   readonly lastRegions?: Regions;
 }
@@ -84,7 +85,10 @@ export const foundingVersion = 1;
 /** The part of a record that doesn't come from the nodes file. */
 export type RecordHead = Pick<ClusterRecord, 'version' | 'id' | 'level' | 'settings'>;
 
-/** How far a forced recovery advances the version: more than the versions that the lost members could choose while unreachable. */
+/**
+ * How far a forced recovery advances the version. It exceeds the number of versions that the lost members could choose while they are
+ * unreachable.
+ */
 const versionsAhead = 1_024;
 
 /** Maximum length of `Regions.formerNodes`: several times the maximum cluster size. */
@@ -93,9 +97,9 @@ const formerNodesMax = 1_024;
 /** Maximum number of partitions listed in an error message. */
 const partitionsNamed = 8;
 
-/** A preview of the change that `applied` would begin. */
+/** A preview of the change that `applied` would start. */
 export interface Plan {
-  /** The version of the record for which the plan was made. */
+  /** The version of the cluster record from which the plan was computed. */
   readonly version: number;
   readonly owners: Owners;
   /** The number of partition replicas that change owner (`moving`), out of all partition replicas (`copies`). */
@@ -106,11 +110,11 @@ export interface Plan {
     readonly owns: number;
     readonly willOwn: number;
   }[];
-  /** Partitions in which writes may get lost. */
+  /** Partitions that may lose acknowledged writes. */
   readonly endangered: readonly number[];
 }
 
-/** The number of nodes that must store a write, and whether fallbacks may stand in for its owners. */
+/** The quorum sizes, and whether non-owners may accept writes in place of owners that are down (sloppy quorum). */
 export type WriteRules = Pick<NodeConfig, 'quorum' | 'quorumMode'>;
 
 /** Derives a record from a nodes file. Nodes with identical files derive identical records. */
@@ -145,7 +149,7 @@ export function placementOfRecord(record: ClusterRecord, replicas: number): Plac
   return placementOf({ epoch: version, level, replicas, members, owners, nextOwners: next?.owners, lost });
 }
 
-/** Members that vote on the next version: all owners. */
+/** Returns the members that vote on the next version: those that own at least one partition. */
 export function votersOf({ owners }: Pick<ClusterRecord, 'owners'>): readonly NodeId[] {
   return [...new Set(owners.flat())].toSorted();
 }
@@ -156,7 +160,7 @@ export function canDecide(record: Pick<ClusterRecord, 'owners'>, isUp: (id: Node
   return voters.filter(isUp).length > voters.length / 2;
 }
 
-/** Adds members that own nothing yet. A join may be repeated: for an existing member, only the addresses are updated. */
+/** Adds members, which own no partitions yet. Joining is idempotent: for an existing member, only the addresses are updated. */
 export function joined(record: ClusterRecord, joining: readonly ClusterMember[]): ClusterRecord {
   const added = joining.filter(({ id }) => !record.members.some((member) => member.id === id));
   if (added.length === 0) {
@@ -167,7 +171,7 @@ export function joined(record: ClusterRecord, joining: readonly ClusterMember[])
   }
   refuseWhileMoving(record);
   if (record.members.length + added.length > limits.membersMax) {
-    throw new StoreError('LIMIT_EXCEEDED', `a cluster has at most ${limits.membersMax} members`);
+    throw new StoreError('LIMIT_EXCEEDED', `a cluster can have at most ${limits.membersMax} members`);
   }
   const isBack = ({ id }: ClusterMember): boolean => added.some((member) => member.id === id);
   return withMembers(
@@ -177,8 +181,8 @@ export function joined(record: ClusterRecord, joining: readonly ClusterMember[])
 }
 
 /**
- * Stages membership changes; each replaces the member's earlier staged change. Removing an already removed member makes the cluster
- * stop waiting for its return. Throws `UNKNOWN_NODE` or `BAD_REQUEST`.
+ * Stages membership changes. Each is merged into the member's earlier staged change, if any. Removing an already removed member makes the
+ * cluster stop waiting for its return. Throws `UNKNOWN_NODE` or `BAD_REQUEST`.
  */
 export function wished(
   record: ClusterRecord,
@@ -195,7 +199,9 @@ export function wished(
     if (replacedBy === undefined) continue;
     const successor = memberOf(record, replacedBy);
     if (replacedBy === id || ownedBy(record.owners, replacedBy) > 0 || isGoing(successor)) {
-      throw badRequest(`${replacedBy} can't replace ${id}: it must be a member that owns nothing`);
+      throw badRequest(
+        `${replacedBy} can't replace ${id}: the replacement must be another member that owns no partitions and is not leaving`,
+      );
     }
   }
   const members = record.members.map((member) => {
@@ -206,7 +212,7 @@ export function wished(
   const needed = Math.max(quorum.r, quorum.w);
   if (staying < needed) {
     throw badRequest(
-      `${staying} members would stay, and requests need ${needed} (r = ${quorum.r}, w = ${quorum.w}): ` +
+      `too few members would remain: ${staying}, but quorums need ${needed} (r = ${quorum.r}, w = ${quorum.w}): ` +
         'add new members first',
     );
   }
@@ -216,7 +222,7 @@ export function wished(
   );
 }
 
-/** The moves that the staged changes need. The record stays unchanged. */
+/** Computes the partition moves that the staged changes require, without changing the record. */
 export function planOf(record: ClusterRecord, rules: WriteRules): Plan {
   const replicas = rules.quorum.n;
   const { version, members, owners: present } = record;
@@ -243,7 +249,7 @@ export function planOf(record: ClusterRecord, rules: WriteRules): Plan {
   );
 }
 
-/** Members that own some partition in `next` that they don't own now. */
+/** Returns the members that gain at least one partition in `next`. */
 export function gaining(
   { owners }: Pick<ClusterRecord, 'owners'>,
   next: Pick<ClusterRecord, 'owners'>,
@@ -255,8 +261,8 @@ export function gaining(
 }
 
 /**
- * Partitions that may lose writes, because too few of their owners stay or can hand over. Under `sloppy` quorums any W nodes may
- * hold the only copies of a write, in every partition.
+ * Returns the partitions that may lose writes because too few of their owners remain to hand over the data. With `sloppy` quorums, any W
+ * nodes may hold the only copies of a write, so losing W nodes endangers every partition.
  */
 function endangered(
   record: ClusterRecord,
@@ -265,7 +271,7 @@ function endangered(
 ): readonly number[] {
   const going = record.members.filter(({ wish }) => wish?.go === 'remove');
   const gone = new Set(going.map(({ id }) => id));
-  // A member without a known disk has never run in this cluster.
+  // A member with no recorded disk id has never run in this cluster, so it holds no data.
   const lost = going.filter(({ disk }) => disk !== '').length;
   const away = lost + (record.removed?.length ?? 0);
   if (quorumMode === 'sloppy' && lost > 0 && away >= quorum.w && haveFallbacks(record)) {
@@ -278,14 +284,12 @@ function endangered(
   });
 }
 
-/**
- * Whether some partitions have fallbacks: members that don't own them, and so can stand in for their owners.
- */
+/** Whether any partition has a fallback: a member that does not own the partition, and so can stand in for an owner that is down. */
 function haveFallbacks({ members, owners }: ClusterRecord): boolean {
   return owners.some((owning) => owning.length < members.length);
 }
 
-/** Names the first few partitions, for a message. */
+/** Formats the first few partition numbers for an error message. */
 export function namedPartitions(partitions: readonly number[]): string {
   const named = partitions.slice(0, partitionsNamed).join(', ');
   return partitions.length > partitionsNamed
@@ -294,15 +298,15 @@ export function namedPartitions(partitions: readonly number[]): string {
 }
 
 /**
- * How many former owners a pending owner must fetch from to get every acknowledged write, every version that a read has returned, and
- * every chosen consensus version. The result is based on n even if there are fewer owners now, since there may have been n when the data
- * was written.
+ * Returns the number of previous owners from which a new owner must fetch a partition. That many are certain to include every acknowledged
+ * write, every version returned by a read, and every version chosen by consensus. The result is based on n even if there are fewer owners
+ * now, since there may have been n owners when the data was written.
  */
 export function sourcesNeeded(owners: number, { n, r, w }: QuorumSettings): number {
   return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);
 }
 
-/** Begins the change that `planOf` showed for this version. Throws if the record has changed since. */
+/** Starts the change that `planOf` previewed for `options.version`. Throws if the record has changed since then. */
 export function applied(
   record: ClusterRecord,
   rules: WriteRules,
@@ -312,12 +316,12 @@ export function applied(
   if (options.version !== record.version) {
     throw new StoreError(
       'CONDITION_FAILED',
-      `the cluster has changed since plan ${options.version}: look at the new plan, ${record.version}`,
+      `the cluster has changed since plan ${options.version} was created: review the current plan (${record.version})`,
     );
   }
   const { owners, moving } = planOf(record, rules);
   const next = { owners, acceptLoss: options.acceptLoss };
-  // If no records have to move, the staged changes take effect at once.
+  // If no data has to move, the staged changes take effect immediately.
   return moving === 0
     ? finished({ ...record, next })
     : { ...withNextVersion(record), followsFile: false, next };
@@ -333,9 +337,8 @@ export function cancelled(record: ClusterRecord): ClusterRecord {
 }
 
 /**
- * Forced recovery: continues without members that are permanently lost, when the survivors are not a
- * majority. The survivors own everything at once, and writes that only the lost members had are lost. The
- * new version number is far ahead of any that the lost members may have chosen.
+ * Forced recovery: removes permanently lost members when the survivors are not a majority. The survivors immediately own all partitions,
+ * and writes stored only on the lost members are lost. The new version number is far higher than any that the lost members may have chosen.
  */
 export function withoutLost(record: ClusterRecord, lost: readonly NodeId[], replicas: number): ClusterRecord {
   for (const id of lost) memberOf(record, id);
@@ -357,7 +360,7 @@ export function finished(record: ClusterRecord): ClusterRecord {
   const members = record.members
     .filter((member) => !isRemoved(member))
     .map((member) => (isGoing(member) ? member : withWish(member)));
-  // A member without a known disk has never run in this cluster.
+  // A member with no recorded disk id has never run in this cluster, so it has no data to hand over.
   const awaited = record.members
     .filter((member) => isRemoved(member) && member.disk !== '' && record.level >= levelFor.removedMembers)
     .map(withoutWish);
@@ -365,7 +368,7 @@ export function finished(record: ClusterRecord): ClusterRecord {
   return withMembers({ ...rest, owners: next.owners, ...(removed.length === 0 ? {} : { removed }) }, members);
 }
 
-/** Stops waiting for a removed member: it has handed over its records, or its time to return has run out. */
+/** Stops waiting for a removed member, because it has handed over its data or its grace period has expired. */
 export function awaitedNoMore(record: ClusterRecord, id: NodeId): ClusterRecord {
   return withMembers(
     withRemoved(record, (member) => member.id !== id),
@@ -380,9 +383,10 @@ function withRemoved(record: ClusterRecord, isAwaited: (member: ClusterMember) =
   return awaited.length === 0 ? rest : { ...rest, removed: awaited };
 }
 
-/** Removes a member that has left: it owns nothing, and has nothing more to hand over. */
+/** Removes a leaving member once it owns no partitions and has handed over all its data. */
 export function left(record: ClusterRecord, id: NodeId): ClusterRecord {
-  if (!hasLeft(record, memberOf(record, id))) throw new StoreError('INTERNAL', `${id} has not left`);
+  if (!hasLeft(record, memberOf(record, id)))
+    throw new StoreError('INTERNAL', `expected ${id} to have finished leaving`);
   return withMembers(
     record,
     record.members.filter((member) => member.id !== id),
@@ -405,21 +409,21 @@ export function lacksId({ id, level }: ClusterRecord): boolean {
   return id === undefined && level >= levelFor.clusterIds;
 }
 
-/** Changes settings of all nodes. Absent settings stay as they are. */
+/** Updates the cluster-wide settings. Settings that are absent from `settings` keep their values. */
 export function withSettings(record: ClusterRecord, settings: SharedSettings): ClusterRecord {
   refuseWhileMoving(record);
   if (record.level < levelFor.sharedSettings) {
     const message =
-      'settings can be changed once all members run this version and the upgrade has finished: "mini-dynamo members" says ' +
-      'what it waits for';
+      'settings can be changed once all members run this version and the upgrade has finished: run "mini-dynamo members" ' +
+      'to see what the upgrade is waiting for';
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
   return { ...withNextVersion(record), settings: { ...record.settings, ...settings } };
 }
 
 /**
- * Sets or removes the other regions. `settings` are common to all regions. From now on the nodes file no longer defines the
- * members.
+ * Sets the multi-region configuration, or clears it if `regions` is undefined. `settings` are shared by all regions. After this change, the
+ * nodes file no longer defines the members.
  */
 export function withRegions(
   record: ClusterRecord,
@@ -429,7 +433,7 @@ export function withRegions(
   refuseWhileMoving(record);
   if (record.level < levelFor.regions) {
     const message =
-      'regions need the latest compatibility level: "mini-dynamo members" says what the upgrade waits for';
+      'regions need a higher compatibility level: run "mini-dynamo members" to see what the upgrade is waiting for';
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
   const { regions: _, lastRegions: _last, ...others } = record;
@@ -441,7 +445,7 @@ export function withRegions(
   };
 }
 
-/** The record of a cluster that stops being a region. `lastRegions` is kept in case regions are added later. */
+/** Turns the cluster back into a standalone cluster. `lastRegions` is kept in case regions are added again later. */
 export function withoutRegions(record: ClusterRecord, lastRegions: Regions): ClusterRecord {
   return { ...withRegions(record, undefined), lastRegions };
 }
@@ -468,8 +472,8 @@ export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
 }
 
 /**
- * Remembers the ids of members that have left. Other regions may still send back records that these members wrote, and those must be
- * recognized as writes of this region.
+ * Adds the members that left between `before` and `record` to `formerNodes`. Other regions may still send back records written by these
+ * members, and such records must be recognised as this region's own writes.
  */
 export function withFormerNodes(before: ClusterRecord, record: ClusterRecord): ClusterRecord {
   const { regions } = record;
@@ -481,7 +485,7 @@ export function withFormerNodes(before: ClusterRecord, record: ClusterRecord): C
   return { ...record, regions: { ...regions, formerNodes } };
 }
 
-/** The ids of all members, and of removed ones that may come back. */
+/** Returns the ids of all members, including removed members that may still return. */
 export function knownIn({ members, removed = [] }: ClusterRecord): readonly NodeId[] {
   return [...members, ...removed].map(({ id }) => id);
 }
@@ -517,7 +521,7 @@ function planned(record: ClusterRecord, owners: Owners, rules: WriteRules): Plan
       sum + after.filter((owner) => !record.owners[partition]?.includes(owner)).length,
     0,
   );
-  // With fewer owners than before, no record has to move, but the owners still change.
+  // `moving` can be 0 even though the owners change, since a partition that only loses owners needs no data transfer.
   const copies = owners.reduce((sum, owning) => sum + owning.length, 0);
   const { version } = record;
   return { version, owners, moving, copies, members: rows, endangered: endangered(record, owners, rules) };

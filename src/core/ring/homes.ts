@@ -1,8 +1,8 @@
 /**
- * Maps a key to its home region, which runs the key's atomic updates. Active-active keys have no home region (regions.ts).
+ * Maps a key to its home region: the region that executes the key's atomic updates. Active-active keys have no home region (regions.ts).
  *
- * The store and the request handlers of a node share one instance. It changes only between configuration epochs, while no request is
- * in flight.
+ * A node's store and request handlers share one `Homes` instance. The mapping changes only between configuration epochs, while no request
+ * is in flight.
  */
 
 import type { NodeId } from '../config.ts';
@@ -14,14 +14,15 @@ import { anyRegion } from './prefix-homes.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 export type Home =
-  /** This region is the home region, as for all keys of a single-region cluster. */
+  /** This region is the key's home region. In a single-region cluster, this applies to every key. */
   | { readonly kind: 'here' }
-  /** Another region is the home region, and this region creates no versions of the key. */
+  /** Another region is the key's home region, so this region never originates a write to the key. */
   | { readonly kind: 'away'; readonly region: string }
-  /** Active-active: each region accepts plain writes independently. Atomic updates are impossible. */
+  /** Active-active: each region accepts blind (unconditional) writes independently. Atomic updates are not supported. */
   | { readonly kind: 'free' }
   /**
-   * The key is moving to another home region, and briefly has none. `isEnding`: its replicas here are still finishing updates in flight.
+   * The key is moving to another home region, and briefly has no home region. `isEnding` is true while its replicas in this region are
+   * still finishing in-flight updates.
    */
   | { readonly kind: 'moving'; readonly isEnding: boolean };
 
@@ -36,9 +37,12 @@ type EntryHome = Pick<PrefixHome, 'sinceMs' | 'hadUpToMs'> & {
 };
 
 export interface LateVersion {
-  /** Wall milliseconds at which this region became the key's home region. */
+  /** The wall-clock time (ms) at which this region became the key's home region. */
   readonly sinceMs: number;
-  /** The version belongs to a multi-key transaction, whose other keys may have changed here. So no part of the transaction is accepted. */
+  /**
+   * Whether the version belongs to a multi-key transaction. The transaction's other keys may have changed in this region, so all of its
+   * writes are rejected.
+   */
   readonly isPartOfTransaction: boolean;
 }
 
@@ -46,18 +50,21 @@ export class Homes {
   #regions: Regions | undefined;
   /** All nodes that may have written in this region. */
   #ownNodes: ReadonlySet<string> = new Set();
-  /** The home region of all keys that match none of the prefixes. */
+  /** The home region of keys that match no entry in `#prefixes`. */
   #ofOthers: Home = here;
-  /** In order of length, longest first. */
+  /** The prefixes that have their own home region, longest first. */
   #prefixes: readonly EntryHome[] = [];
   #mustClearPromises = false;
-  /** Whether keys are moving from here to another region, which must find all acknowledged updates on the replicas here. */
+  /**
+   * Whether keys are moving from this region to another. If so, all acknowledged updates must reach this region's replicas, from which the
+   * new home region will fetch them.
+   */
   isGivingKeys = false;
   #hasToFetch = false;
-  /** Regions whose keys are moving here, each with an upper bound on the timestamps of its updates to these keys. */
+  /** Maps each region from which keys are moving here to an upper bound on the timestamps of its updates to those keys. */
   formerHomes: ReadonlyMap<string, number> = new Map();
 
-  /** `members` are the members of this region, including removed ones. */
+  /** Applies a new multi-region configuration. `members` are the members of this region, including removed members. */
   follow(regions: Regions | undefined, members: readonly NodeId[] = []): void {
     this.#regions = regions;
     this.#ownNodes = new Set([...members, ...(regions?.formerNodes ?? [])]);
@@ -88,13 +95,13 @@ export class Homes {
     this.#hasToFetch = coming.length > 0;
   }
 
-  /** The home region of a stored record. A key group is stored as one record, so all its keys have that record's home region. */
+  /** Returns the home region of a stored record. A key group is stored as one record, so all its keys share a home region. */
   of(key: KeyBytes): Home {
     const regions = this.#regions;
-    // A hot path, and most clusters have a single region.
+    // Return early: this is a hot path, and most clusters have a single region.
     if (regions === undefined) return here;
     const node = ledgerNodeOf(key);
-    // A ledger (the key with a node's transaction records) has its home in that node's region.
+    // A ledger is the internal key that stores one node's transaction records. Its home region is that node's region.
     if (node !== undefined) {
       const other = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === node));
       return other === undefined ? here : { kind: 'away', region: other.name };
@@ -116,8 +123,8 @@ export class Homes {
   ): LateVersion | undefined {
     if (this.#prefixes.length === 0 || this.of(version) !== here || isOfStore(version)) return undefined;
     const entry = this.#entryOf(version);
-    // Every writer from outside this region counts, even an unknown node: it may have joined and left the other region during a
-    // network partition.
+    // Any writer outside this region may produce a late version, even an unknown node. Such a node may have joined and left the other
+    // region during a network partition.
     if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;
     const isPartOfTransaction =
@@ -126,7 +133,7 @@ export class Homes {
     return isLate ? { sinceMs, isPartOfTransaction } : undefined;
   }
 
-  /** Whether the replicas in this region run consensus for a key, and so must keep their promises for it. */
+  /** Whether the replicas in this region run consensus for the key, and so must retain their Paxos promises for it. */
   isAgreedHere(key: KeyBytes): boolean {
     const home = this.of(key);
     return home === here || home === ending;
@@ -137,12 +144,12 @@ export class Homes {
     return this.#mustClearPromises || this.#hasToFetch;
   }
 
-  /** Whether this node may still hold promises for keys that are moving away. */
+  /** Whether this node may still hold Paxos promises for keys that are moving to another region. */
   get mustClearPromises(): boolean {
     return this.#mustClearPromises;
   }
 
-  /** Notes that this node has resolved all promises for keys that are moving away. */
+  /** Records that this node has resolved all Paxos promises for keys that are moving to another region. */
   onPromisesCleared(): void {
     this.#mustClearPromises = false;
   }
@@ -152,7 +159,7 @@ export class Homes {
     return this.#hasToFetch;
   }
 
-  /** Notes that this node has fetched all versions from enough replicas in the former home regions. */
+  /** Records that this node has fetched all versions from enough replicas in the former home regions. */
   hasFetched(): void {
     this.#hasToFetch = false;
   }

@@ -1,4 +1,4 @@
-/** Finds the partitions that a node owns, and the nodes that own them too. */
+/** Finds the partitions that a node owns, and their other owners. */
 
 import type { NodeId } from '../config.ts';
 import { holdersIn, type PlacementTable } from './placement.ts';
@@ -6,17 +6,18 @@ import { holdersIn, type PlacementTable } from './placement.ts';
 export interface OwnedPartition {
   readonly partition: number;
   /**
-   * The other owners that may have records that this node lacks. While the partition moves, these are its former owners.
+   * The other owners, which may have records that this node lacks. While the partition is moving, these are the owners from before the
+   * move.
    */
   readonly others: readonly NodeId[];
-  /** Number of owners; while the partition moves, the number of former owners. */
+  /** The number of owners. While the partition is moving, this is the number from before the move. */
   readonly owners: number;
   readonly isMoving: boolean;
   /** True if the node becomes an owner through the current move. */
   readonly isNew: boolean;
 }
 
-/** The partitions that a node owns, ascending, each with its other owners. */
+/** Returns the partitions that `self` owns, in ascending order, each with its other owners. */
 export function ownedPartitions(placement: PlacementTable, self: NodeId): OwnedPartition[] {
   const owned: OwnedPartition[] = [];
   for (let partition = 0; partition < placement.partitions; partition++) {

@@ -1,10 +1,11 @@
 /**
- * Chooses the lead of each partition: its first owner, and the preferred target of client requests. Each member leads 1/`replicas` of
- * the partitions that it owns, rounded down or up.
+ * Chooses the lead of each partition: its first owner, and the preferred target of client requests. Each member leads 1/`replicas` of the
+ * partitions that it owns, rounded down or up.
  *
- * Such an assignment always exists: splitting each lead evenly among the owners is a fractional solution, and a flow problem with
- * integer bounds that has a fractional solution also has an integer solution. Leads are passed along chains of co-owners until each
- * member has its share. Passing a lead moves no data.
+ * Such an assignment always exists. Splitting each partition's lead role evenly among its owners gives a fractional solution. A flow
+ * problem with integer bounds that has a fractional solution also has an integer solution.
+ *
+ * Lead roles are passed along chains of co-owners until each member has its share. Changing the lead of a partition moves no data.
  */
 
 import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
@@ -16,12 +17,12 @@ export interface LeadsOptions {
   readonly replicas: number;
   /** Number of partition replicas that each member owns. */
   readonly slots: readonly number[];
-  /** The former first owner of each partition, or -1. */
+  /** The previous lead of each partition, or -1 if there is none. */
   readonly previous: readonly number[];
   readonly rank: (partition: number, member: number) => number;
 }
 
-/** The first owner of each partition. */
+/** Returns the lead (first owner) of each partition. */
 export function assignLeads(options: LeadsOptions): number[] {
   const assignment = new LeadAssignment(options);
   assignment.keepPrevious();
@@ -50,7 +51,7 @@ class LeadAssignment {
     });
   }
 
-  /** Gives each partition without a lead to the owner that is furthest below its share. */
+  /** Assigns each partition that has no lead to the owner that is furthest below its share. */
   fill(): void {
     const { owners, rank } = this.#options;
     owners.forEach((candidates, partition) => {
@@ -64,8 +65,7 @@ class LeadAssignment {
   }
 
   /**
-   * Passes leads from members with too many to co-owners with too few. This single pass does most of the
-   * work.
+   * Passes lead roles directly from members above their share to co-owners below their share. This single pass does most of the balancing.
    */
   passOnDirectly(): void {
     this.#options.owners.forEach((owners, partition) => {
@@ -76,7 +76,7 @@ class LeadAssignment {
     });
   }
 
-  /** Passes leads along chains until every member has its share, rounded down or up. */
+  /** Passes lead roles along chains of co-owners until every member has its share, rounded down or up. */
   balance(): void {
     const members = this.#led.map((_, member) => member);
     const isOver = (member: number): boolean => this.#missingOf(member) <= -1;
@@ -92,7 +92,7 @@ class LeadAssignment {
         isTarget: takers,
         offerSteps: (from, offer) => this.#offerSteps(from, offer),
       });
-      assert(chain !== undefined, 'leading can always be shared');
+      assert(chain !== undefined, 'expected a chain of transfers that balances the partition leads');
       for (const { partition, from, to } of chain.steps) this.#passOn(partition, from, to);
     }
   }
@@ -103,7 +103,7 @@ class LeadAssignment {
     }
   }
 
-  /** Number of leads that a member lacks; negative for too many. */
+  /** How many more partitions the member should lead; negative if it leads too many. */
   #missingOf(member: number): number {
     return (this.#options.slots[member] ?? 0) / this.#options.replicas - (this.#led[member]?.size ?? 0);
   }

@@ -2,10 +2,9 @@
  * Assigns partitions to members, given how many slots (partition replicas) each member must own. As few replicas as possible move.
  *
  * This is a min-cost flow problem: keeping a previous owner costs nothing, and a new owner costs one move. The algorithm starts from the
- * previous owners and moves slots from members with too many (and vacant slots) to members with too few, each
- * time along the cheapest chain of exchanges. By the theory of successive shortest paths the result has the
- * fewest moves possible. Nearly all chains are one edge long, and those are taken in a single pass over the
- * partitions.
+ * previous owners. It then gives vacant and surplus slots to members that have too few, each time along the cheapest chain of exchanges.
+ * This is the successive shortest path algorithm, so the result has the fewest possible moves. Nearly all chains have a single edge, and
+ * one pass over the partitions handles all such chains.
  *
  * A solution exists whenever no member has more than `partitions` slots and no zone exceeds its limit: sort all slots by zone and
  * member, and deal them out to the partitions round-robin (McNaughton's rule, 1959).
@@ -20,18 +19,18 @@ export interface OwnersOptions {
   /** How many slots each member must own. The total is partitions × replicas. */
   readonly slots: readonly number[];
   readonly zones: Zones;
-  /** For each partition the previous owners that are still members. */
+  /** The previous owners of each partition, excluding nodes that are no longer members. */
   readonly previous: readonly (readonly number[])[];
-  /** A number that orders members differently in each partition; breaks ties. */
+  /** Tie-breaker that orders the members differently in each partition. */
   readonly rank: (partition: number, member: number) => number;
-  /** Partitions in the order in which they give up slots: scattered, so that none is favoured. */
+  /** The order in which partitions are considered for moves. It is shuffled, so that moves are spread evenly over the ring. */
   readonly order: readonly number[];
 }
 
-/** The owners of each partition, in no particular order. */
+/** Returns the owners of each partition, in no particular order. */
 export function assignOwners(options: OwnersOptions): number[][] {
   const assignment = new OwnerAssignment(options);
-  // Previous owners that were dropped may return at no cost. This must precede any exchange that costs a move.
+  // A previous owner that `keepPrevious` dropped can be swapped back in at no cost. Make these free exchanges before any that move data.
   if (assignment.keepPrevious()) assignment.balance(0);
   assignment.moveDirectly();
   assignment.balance(Number.POSITIVE_INFINITY);
@@ -41,13 +40,13 @@ export function assignOwners(options: OwnersOptions): number[][] {
 class OwnerAssignment {
   readonly owners: number[][];
   readonly #options: OwnersOptions;
-  /** Number of slots that each member lacks; negative for too many. The last entry counts vacant slots. */
+  /** How many more slots each member needs; negative if it has too many. The last entry is for the `#vacant` pseudo-member. */
   readonly #missing: number[];
-  /** Number of slots that each zone lacks. */
+  /** How many more slots each zone needs. */
   readonly #zoneMissing: number[];
   /** The partitions of each member; the last entry holds the partitions with a vacant slot. */
   readonly #partitions: readonly Set<number>[];
-  /** The number of a pseudo-member that holds all vacant slots, so that a chain can start from a vacant slot. */
+  /** The index of a pseudo-member that holds all vacant slots, so that a chain can start from a vacant slot. */
   readonly #vacant: number;
 
   constructor(options: OwnersOptions) {
@@ -61,7 +60,9 @@ class OwnerAssignment {
     options.previous.forEach((_, partition) => this.#noteVacancy(partition));
   }
 
-  /** Keeps the previous owners. Returns true if some had to be dropped for lack of slots. */
+  /**
+   * Starts from the previous owners. Returns true if some had to be dropped because a partition exceeded its replica count or a zone limit.
+   */
   keepPrevious(): boolean {
     let isCrowded = false;
     this.#options.previous.forEach((previous, partition) => {
@@ -95,7 +96,7 @@ class OwnerAssignment {
     }
   }
 
-  /** Moves slots along chains until all shares are right, or until the next chain costs more than `costMax`. */
+  /** Moves slots along chains until every member has its share, or until the cheapest chain costs more than `costMax`. */
   balance(costMax: number): void {
     for (;;) {
       const sources = this.#missing.flatMap((missing, member) => (missing < 0 ? [member] : []));
@@ -106,7 +107,7 @@ class OwnerAssignment {
         isTarget: (member) => this.#missingOf(member) > 0,
         offerSteps: (from, offer) => this.#offerSteps(from, offer),
       });
-      assert(chain !== undefined, 'shares within the limits can be met');
+      assert(chain !== undefined, 'expected a chain of transfers to a member below its share');
       if (chain.cost > costMax) return;
       for (const { partition, from, to } of chain.steps) this.#exchange(partition, from, to);
     }
@@ -141,7 +142,7 @@ class OwnerAssignment {
     return owners.length > this.#options.replicas || inZone > (replicasMax[zone] ?? 0);
   }
 
-  /** The member that needs a slot most urgently and may replace `from` in this partition; -1 if there is none. */
+  /** Returns the member that most urgently needs a slot, among those that may replace `from` in this partition; -1 if there is none. */
   #mostMissing(partition: number, from: number): number {
     const { slots } = this.#options;
     const owners = this.owners[partition] ?? [];
@@ -154,8 +155,8 @@ class OwnerAssignment {
   }
 
   /**
-   * Positive if `member` needs a slot more urgently than `other`. Compares the slots that their zones lack, relative to each zone's
-   * limit, and then the slots that the members themselves lack.
+   * Positive if `member` needs a slot more urgently than `other`. First compares the slot deficits of their zones, relative to each zone's
+   * limit. Then compares the deficits of the two members.
    */
   #urgency(partition: number, member: number, other: number): number {
     const { zones, rank } = this.#options;

@@ -1,14 +1,14 @@
 /**
  * Computes the number of replica slots that each member should own: its fair share, rounded to a whole number.
  *
- * There are partitions × replicas slots. A member's *fair share* is proportional to its weight, under two limits. First, no member
- * owns a partition twice, so it has at most `partitions` slots. Second, a zone owns no more replicas of a partition than necessary:
- * one if there are at least as many zones as replicas, otherwise the smallest number that lets every partition have all its replicas
- * (and never more than the zone has members). Slots above a limit go to the other members in proportion to their weights. So zones
- * take precedence over weights, and if no limit is reached, the shares follow the weights exactly.
+ * There are partitions × replicas slots. A member's *fair share* is proportional to its weight, under two limits. First, no member owns a
+ * partition twice, so it has at most `partitions` slots. Second, a zone owns as few replicas of each partition as possible. With at least
+ * as many zones as replicas, the zone limit is one. Otherwise it is the smallest number that leaves a place for every replica, capped at
+ * the zone's member count. Slots in excess of a limit go to the other members in proportion to their weights. So zones take precedence over
+ * weights. If no limit is reached, the shares follow the weights exactly.
  *
  * The share of every zone and every member is then rounded down or up. Members that already hold more than their share are rounded up
- * first, so that nothing moves for the sake of rounding.
+ * first, so that rounding alone moves no data.
  */
 
 import type { Member } from '../config.ts';
@@ -16,19 +16,19 @@ import type { Member } from '../config.ts';
 export interface ShareOptions {
   readonly members: readonly Member[];
   readonly partitions: number;
-  /** Replicas of each partition, at most as many as there are members. */
+  /** The number of replicas per partition. It must not exceed the number of members. */
   readonly replicas: number;
 }
 
-/** The zones of a list of members, in order of first appearance. */
+/** The zones of a list of members, numbered in order of first appearance. */
 export interface Zones {
-  /** Zone of each member. */
+  /** The zone number of each member. */
   readonly of: readonly number[];
-  /** The most replicas of one partition that each zone may own. */
+  /** For each zone, the maximum number of replicas of one partition that it may own. */
   readonly replicasMax: readonly number[];
 }
 
-/** A share this close to a whole number counts as whole, since sums of fractions are inexact. */
+/** A share within this distance of an integer is treated as that integer, since floating-point sums are inexact. */
 const precision = 1e-6;
 
 export function zonesOf(members: readonly Member[], replicas: number): Zones {
@@ -52,7 +52,7 @@ export function fairShares(options: ShareOptions): number[] {
   const shares = members.map(() => 0);
   let slotsLeft = partitions * replicas;
   let open = zones.replicasMax.map((_, zone) => zone);
-  // A zone over its limit gets exactly its limit. The remaining slots are divided again, which can only raise the other zones' shares.
+  // Cap each zone that exceeds its limit, and redistribute the remaining slots. Redistribution can only raise the other zones' shares.
   for (;;) {
     const inOpen = indexesWhere(zones.of, (zone) => open.includes(zone));
     fill({ chosen: inOpen, weights, each: partitions, total: slotsLeft, into: shares });
@@ -128,8 +128,8 @@ function fill(options: {
 }
 
 /**
- * Rounds shares down or up to a sum of `total`. Preferred members are rounded up first, then the members with
- * the greatest fractions.
+ * Rounds each share down or up, so that the results add up to `total`. Shares marked in `prefers` are rounded up first, then those with the
+ * largest fractional parts.
  */
 function round(options: {
   readonly shares: readonly number[];

@@ -1,17 +1,17 @@
 /**
- * The placement table names the owners of each partition (DeCandia et al. 2007, §6.2, strategy 3).
+ * The placement table lists the owners of each partition (DeCandia et al. 2007, §6.2, strategy 3).
  *
  * Partitions are fixed and of equal size, so only their owners change. The table is a pure function of the previous table and the set of
  * members. It guarantees that:
  *
  * - every member owns its fair share of replicas (placement-shares.ts), and is the first owner of 1/`replicas` of its partitions;
- * - owners of a partition are distinct, in distinct zones if there are as many zones as replicas, and
- *   otherwise in as many zones as that allows;
- * - of all tables with these shares it is one that moves the fewest replicas from the previous table;
- * - with no more members than replicas every member owns everything.
+ * - the owners of a partition are distinct members, spread over as many zones as possible;
+ * - no other table with the same shares moves fewer replicas, relative to the previous table;
+ * - if there are no more members than replicas, every member owns every partition.
  *
- * Shares are rounded down or up. The remaining owners, and the fallbacks that stand in for them, are ordered by a hash of partition
- * and node (rendezvous hashing, Thaler & Ravishankar 1998), so the load of a node that is down spreads evenly over the other nodes.
+ * Shares are rounded down or up. The owners after the first are ordered by a hash of partition and node (rendezvous hashing, Thaler &
+ * Ravishankar 1998). So are the fallbacks: the non-owners that stand in for owners that are down. As a result, the load of a failed node
+ * spreads evenly over the other nodes.
  */
 
 import type { Member, NodeId } from '../config.ts';
@@ -28,23 +28,23 @@ export interface PlacementTable {
   /** The compatibility level in this epoch; see `cluster-level.ts`. */
   readonly level: number;
   readonly partitions: number;
-  /** N as configured, even with fewer members. */
+  /** The configured replication factor N, even if there are fewer members. */
   readonly replicas: number;
   /**
-   * The owners in preference order: N, or all members if there are fewer. While a partition moves, its next owners are listed after the
-   * current owners.
+   * Returns the partition's N owners in preference order, or all members if there are fewer than N. While the partition is moving, its next
+   * owners are listed after the current owners.
    */
   owners(partition: number): readonly NodeId[];
-  /** The partitions that are moving; undefined without any. */
+  /** The partitions that are moving; undefined if there are none. */
   readonly moves?: ReadonlyMap<number, PartitionOwners> | undefined;
-  /** All other members, in the order in which they stand in for owners. */
+  /** Returns the members that do not own the partition, in the order in which they stand in for owners. */
   fallbacks(partition: number): readonly NodeId[];
-  /** The zone of each member; undefined if all are in one zone, or each has its own. */
+  /** The zone of each member; undefined if all members share one zone, or if every member has its own zone. */
   readonly zones?: ReadonlyMap<NodeId, string> | undefined;
 }
 
 export interface PartitionOwners extends Holders {
-  /** The former owners (`before`) from which the new owners fetch data: all that are not permanently lost. */
+  /** The nodes from which the new owners fetch data: the previous owners (`before`), except those that are permanently lost. */
   readonly sources: readonly NodeId[];
 }
 
@@ -55,7 +55,7 @@ export function holdersIn(placement: PlacementTable, partition: number): Partiti
   return placement.moves?.get(partition) ?? standing;
 }
 
-/** The owners that have all records of a partition. While the partition moves, these are its former owners. */
+/** Returns the owners that have all records of a partition. While the partition is moving, these are the owners from before the move. */
 export function presentOwners(placement: PlacementTable, partition: number): readonly NodeId[] {
   return holdersIn(placement, partition).before;
 }
@@ -66,15 +66,17 @@ export function owningMembers(placement: PlacementTable): readonly NodeId[] {
   return [...new Set(ofPartitions.flat())];
 }
 
-/** Maximum number of computed fallbacks that are cached, to limit the memory. */
+/** Maximum total size of the cached fallback lists (partitions × members). Larger tables do not cache them, to save memory. */
 const fallbacksKeptMax = 1 << 20;
-/** A member's rank in a partition is `hash * ranksPerHash + member index`, so ranks are distinct. Member indexes are below this. */
+/**
+ * A member's rank in a partition is `hash * ranksPerHash + member index`, so ranks are distinct. This value must exceed every member index.
+ */
 const ranksPerHash = 1 << 16;
 
 /**
- * Computes the table for these members. `previous` must have the same number of partitions; its number of replicas may differ.
- * Throws `CONFIG_INVALID` when there is no member, a node occurs twice, a weight is not a number above 0, or the number of
- * partitions changed.
+ * Computes the table for these members. `previous` must have the same number of partitions; its number of replicas may differ. Throws
+ * `CONFIG_INVALID` if there are no members, a node is listed twice, a weight is not a positive number, or the number of partitions has
+ * changed.
  */
 export function computePlacement(options: {
   readonly members: readonly Member[];
@@ -128,9 +130,9 @@ export function placementOf(parts: {
   readonly members: readonly Member[];
   /** The owners of each partition, in preference order. */
   readonly owners: readonly (readonly NodeId[])[];
-  /** The next owners, during a change. */
+  /** The next owners of each partition, while a membership change is in progress. */
   readonly nextOwners?: readonly (readonly NodeId[])[] | undefined;
-  /** Members that are gone for good, with all of their records. */
+  /** Members that are permanently lost, along with their data. */
   readonly lost?: ReadonlySet<NodeId> | undefined;
 }): PlacementTable {
   const members = parts.members.toSorted((left, right) => (left.id < right.id ? -1 : 1));
@@ -179,7 +181,7 @@ class MemberTable implements PlacementTable {
   readonly #fallbacks = new Map<number, readonly NodeId[]>();
   readonly #rank: Ranking;
 
-  /** `members` are in the order of their ids. */
+  /** `members` must be sorted by id. */
   constructor(parts: {
     readonly epoch: number;
     readonly level?: number;
@@ -221,18 +223,16 @@ class MemberTable implements PlacementTable {
 
 function check(members: readonly Member[], partitions: number, previous: PlacementTable | undefined): void {
   const refuse = (what: string): never => {
-    throw new StoreError('CONFIG_INVALID', `no placement: ${what}`);
+    throw new StoreError('CONFIG_INVALID', `cannot place partitions: ${what}`);
   };
-  if (members.length === 0) refuse('there is no member');
+  if (members.length === 0) refuse('the cluster has no members');
   members.forEach(({ id, weight }, index) => {
     if (id === members[index + 1]?.id) refuse(`node ${id} occurs twice`);
     if (!(weight > 0 && weight < Number.POSITIVE_INFINITY))
-      refuse(`the weight of ${id} is ${weight}, not above 0`);
+      refuse(`the weight of ${id} must be a positive number, got ${weight}`);
   });
   if (previous !== undefined && previous.partitions !== partitions) {
-    refuse(
-      `the number of partitions is ${previous.partitions} for the life of the cluster, not ${partitions}`,
-    );
+    refuse(`the number of partitions is ${previous.partitions}, and cannot be changed to ${partitions}`);
   }
 }
 
@@ -242,7 +242,7 @@ function ranking(members: readonly Member[]): Ranking {
   return (partition, member) => mix((hashes[member] ?? 0) ^ mix(partition)) * ranksPerHash + member;
 }
 
-/** The member to which a rank belongs. */
+/** Extracts the member index from a rank. */
 function memberOf(rank: number): number {
   return rank % ranksPerHash;
 }
@@ -251,7 +251,7 @@ function hashOfId(id: NodeId): number {
   return tokenOf(Uint8Array.from(id, (character) => character.charCodeAt(0))).high;
 }
 
-/** A permutation of the 32-bit integers that scatters neighbours (MurmurHash3's finalizer); unsigned. */
+/** MurmurHash3's finalizer: a permutation of the 32-bit integers that maps adjacent inputs far apart. The result is unsigned. */
 function mix(value: number): number {
   value = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
   value = Math.imul(value ^ (value >>> 13), 0xc2b2ae35);

@@ -45,10 +45,10 @@ test('only the home region gives keys away, active-active keys stay so, and key 
     homes: give(eu, 'session:', anyRegion).map((entry) => ({ ...entry, state: 'open' })),
   };
   assert.deepEqual(give(free, 'session:', anyRegion), []);
-  assert.throws(() => give(free, 'session:', 'eu'), /is permanent/);
-  assert.throws(() => give(free, 'session:admin:', 'eu'), /is permanent/);
+  assert.throws(() => give(free, 'session:', 'eu'), /cannot be given a home region/);
+  assert.throws(() => give(free, 'session:admin:', 'eu'), /cannot be given a home region/);
   assert.throws(() => give({ ...eu, here: 'us' }, 'a', 'us'), /eu is the home region of keys under "a"/);
-  assert.throws(() => give(eu, 'a', 'asia'), /there is no region asia/);
+  assert.throws(() => give(eu, 'a', 'asia'), /unknown region asia/);
   for (const prefix of ['bull:', 'bu', 'bull:7', '{', '']) {
     assert.throws(() => give(eu, prefix, anyRegion, ['{}', 'bull:']), /needs a home/, prefix);
   }

@@ -1,18 +1,20 @@
 /**
- * The state machine that moves a key prefix to another home region: the region that runs the atomic updates of its keys (homes.ts).
+ * The state machine that moves a key prefix to another home region: the region that executes the atomic updates of its keys (homes.ts).
  *
  * The former home region stops before the new home region starts. The prefix's entry (`PrefixHome`) goes through these states:
  *
  *   ending    the former home region accepts no new updates, and finishes those in flight
- *   stopped   its replicas stop running consensus. Once enough of them have seen this state, all earlier updates have finished
+ *   stopped   its replicas stop running consensus. Once enough replicas have seen this state, all earlier updates have finished
  *   filling   the new home region fetches the data from the former home region. Active-active keys skip this state
  *   open      the new home region serves the keys, or they are active-active
  *
- * Only the home region can give keys away, and it can cancel the move until it has stopped. So the entries of a prefix are totally
- * ordered, by term and then state. If two regions have different entries, both adopt the later entry.
+ * Only the current home region can start a move, and it can cancel the move until the entry leaves `stopped`. So the entries of a prefix
+ * are totally ordered, by term (a counter of its moves) and then by state. If two regions have different entries, both adopt the later
+ * entry.
  *
- * If the home region is lost, another region takes over its keys (a forced failover). There is nothing to fetch from, so the entry names
- * the new home region as the former home too. Its term is far ahead of any that the lost region may have started meanwhile.
+ * If the home region is lost, another region takes over its keys (a forced failover). There is no region to fetch from, so the entry lists
+ * the new home region as both source and destination. The entry's term is far higher than any term that the lost region may have reached in
+ * the meantime.
  */
 
 import { badRequest, StoreError } from '../errors.ts';
@@ -37,7 +39,7 @@ export function isHomeState(text: unknown): text is PrefixHome['state'] {
 
 /**
  * Returns the entries for a forced failover of these prefixes from a lost region to this region. `hadUpToMs` is the time up to which this
- * region had replicated all of the lost region's writes. Throws `BAD_REQUEST` for keys that it can't take.
+ * region had replicated all of the lost region's writes. Throws `BAD_REQUEST` for active-active keys.
  */
 export function takenByForce(
   regions: Regions,
@@ -48,7 +50,8 @@ export function takenByForce(
   return prefixes.flatMap((prefix): PrefixHome | readonly [] => {
     const present = homeOfAll(regions, prefix);
     const holder = present?.home ?? regions.home;
-    if (holder === anyRegion) throw badRequest(`${named(prefix)} are active-active, which is permanent`);
+    if (holder === anyRegion)
+      throw badRequest(`${named(prefix)} are active-active, and cannot be given a home region again`);
     if (holder === here && present?.state !== 'filling') return [];
     const term = termsAhead + termOf(regions, prefix);
     return { prefix, home: here, from: here, state: 'filling', sinceMs: 0, hadUpToMs, term };
@@ -57,7 +60,7 @@ export function takenByForce(
 
 /**
  * Returns the entries that start moving prefixes from this region to their `wanted` home regions. Throws `BAD_REQUEST` if a move is not
- * allowed, and `HOME_AWAY` if another region is the current home region, and so must start the move.
+ * allowed. Throws `HOME_AWAY` if a prefix has another home region, since only the home region can start a move.
  */
 export function givenAway(
   regions: Regions,
@@ -68,7 +71,7 @@ export function givenAway(
   const given = [...wanted].flatMap(([prefix, home]): PrefixHome | readonly [] => {
     const keys = named(prefix);
     if (home !== anyRegion && !names.includes(home)) {
-      throw badRequest(`there is no region ${home}: write ${[...names, anyRegion].join(', ')}`);
+      throw badRequest(`unknown region ${home}: expected one of ${[...names, anyRegion].join(', ')}`);
     }
     const present = homeOfAll(regions, prefix);
     const term = 1 + termOf(regions, prefix);
@@ -81,11 +84,12 @@ export function givenAway(
     }
     const holder = present?.home ?? regions.home;
     if (holder === home) return [];
-    if (holder === anyRegion) throw badRequest(`${keys} are active-active, which is permanent`);
+    if (holder === anyRegion)
+      throw badRequest(`${keys} are active-active, and cannot be given a home region again`);
     if (holder !== regions.here) {
       throw new StoreError(
         'HOME_AWAY',
-        `${holder} is the home region of ${keys}: send this to one of its nodes`,
+        `${holder} is the home region of ${keys}: send this request to a node in that region`,
       );
     }
     const group = home === anyRegion ? groups.find((name) => overlaps(name, prefix)) : undefined;
@@ -104,8 +108,8 @@ export function givenAway(
 }
 
 /**
- * Advances every entry that is waiting for this region to its next state. `sinceMs` is an upper bound on the timestamps of updates that the
- * former home region started.
+ * Advances each entry that is waiting for this region by one state. `sinceMs` is an upper bound on the timestamps of updates started by the
+ * former home region.
  */
 export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonly PrefixHome[] {
   return homes.map((entry): PrefixHome => {
@@ -118,8 +122,9 @@ export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonl
 }
 
 /**
- * The configuration after removing the region `name`. `since` is the version of the cluster record that removes it. This region becomes the
- * home of all keys except active-active keys. Those stay active-active, since a later region may write them too.
+ * Returns the configuration after removing the region `name`. `since` is the version of the cluster record that removes it. This region
+ * becomes the home region of all keys except active-active keys. They stay active-active, since a region that is added later may write them
+ * too.
  */
 export function withoutRegion(
   { here, homes = [], others, former = [] }: Regions,
@@ -140,14 +145,14 @@ export function withoutRegion(
   };
 }
 
-/** A prefix of active-active keys that overlaps one of these groups; undefined if there is none. */
+/** Returns an active-active prefix that overlaps one of these key groups; undefined if there is none. */
 export function freeKeysIn(regions: Regions | undefined, groups: readonly string[]): string | undefined {
   const isIn = ({ home, prefix }: PrefixHome): boolean =>
     home === anyRegion && groups.some((group) => overlaps(group, prefix));
   return regions?.homes?.find(isIn)?.prefix;
 }
 
-/** Whether this region must advance an entry to its next state. */
+/** Whether `region` is responsible for advancing the entry to its next state. */
 export function isDueIn(entry: PrefixHome, region: string): boolean {
   return isBeingGiven(entry) ? entry.from === region : entry.state === 'filling' && entry.home === region;
 }
@@ -174,7 +179,7 @@ function orderOf({ term, state }: PrefixHome): number {
   return term * states.length + states.indexOf(state);
 }
 
-/** The entry with the longest prefix that matches `prefix`. It applies to all keys under `prefix` that match no longer entry. */
+/** Returns the most specific entry that covers all of `prefix`. Longer entries may override it for some keys under `prefix`. */
 function homeOfAll({ homes = [] }: Regions, prefix: string): PrefixHome | undefined {
   const wider = homes.filter((entry) => prefix.startsWith(entry.prefix));
   return wider.toSorted((left, right) => right.prefix.length - left.prefix.length)[0];
@@ -185,7 +190,7 @@ function termOf({ homes = [] }: Regions, prefix: string): number {
 }
 
 function named(prefix: string): string {
-  return prefix === '' ? 'the keys without their own home region' : `keys under ${JSON.stringify(prefix)}`;
+  return prefix === '' ? 'keys outside the configured prefixes' : `keys under ${JSON.stringify(prefix)}`;
 }
 
 /** Whether a region is, or is becoming, the home region of some keys. */
@@ -194,7 +199,7 @@ export function isHomeOfSome({ home, homes = [] }: Regions, region: string): boo
   return (others === undefined && home === region) || homes.some((entry) => entry.home === region);
 }
 
-/** Whether a key group may have keys under a prefix, or the group's own record is stored under that prefix. */
+/** Whether a key group overlaps `prefix`: either some of its keys or the record that stores the group may be under that prefix. */
 function overlaps(group: string, prefix: string): boolean {
   if (group === byTag) return prefix === '' || prefix.startsWith('{');
   return group.startsWith(prefix) || prefix.startsWith(group);

@@ -2,12 +2,11 @@
  * Multi-region configuration. Regions are distant clusters that hold the same keys. Each has its own membership, replica placement,
  * consensus and clocks. Its cluster record (the cluster's configuration) lists the nodes of the other regions.
  *
- * Each key has a home region, which orders its updates; the other regions replicate them. At first, one region is the home of all
- * keys. A prefix may move to another home region, or become active-active, so that every region accepts writes to it (prefix-homes.ts).
+ * Each key has a home region, which orders its updates; the other regions replicate them. Initially, all keys have the same home region. A
+ * prefix may move to another home region, or become active-active, so that every region accepts writes to it (prefix-homes.ts).
  *
- * Regions exchange data only while they agree on the settings and home regions of keys. So each request carries a checksum
- * (`exchangeMark`) of the receiving region's cluster record, as the sender knows it. A node replies only if its own record has that
- * checksum.
+ * Regions exchange data only while they agree on the settings and home regions of keys. So each request carries a checksum (`exchangeMark`)
+ * of the sender's view of the receiving region's cluster record. The receiver replies only if its own record has the same checksum.
  */
 
 import type { NodeId, QuorumSettings, SharedSettings } from '../config.ts';
@@ -16,7 +15,7 @@ import { crc32 } from '../crc32.ts';
 /** A node of another region. */
 export interface RegionNode {
   readonly id: NodeId;
-  /** `host:port` for peers. */
+  /** The `host:port` that peers connect to. */
   readonly address: string;
 }
 
@@ -24,11 +23,11 @@ export interface OtherRegion {
   readonly name: string;
   /** The id of the region's cluster; absent until both regions are at a compatibility level that supports cluster ids. */
   readonly id?: string;
-  /** See `ClusterRecord.founding`. */
+  /** The fingerprint of the region's initial placement; see `ClusterRecord.founding`. */
   readonly founding: number;
-  /** Its members, including removed ones that may come back. */
+  /** The region's members, including removed members that may still return. */
   readonly nodes: readonly RegionNode[];
-  /** The version of that region's record when it was linked to this region; 0 by default. */
+  /** The version of the other region's cluster record when the two regions were linked; 0 by default. */
   readonly metAt?: number;
 }
 
@@ -49,9 +48,12 @@ export interface PrefixHome {
   readonly state: 'ending' | 'stopped' | 'filling' | 'open';
   /** Upper bound (wall ms) on the timestamps of updates started by the former home region; 0 until that region has stopped updating. */
   readonly sinceMs: number;
-  /** Set after a forced failover: the time (wall ms) up to which the new home region had replicated all of the lost region's writes. */
+  /**
+   * Present only after a forced failover: the time (wall ms) up to which the new home region had replicated all of the lost region's
+   * writes.
+   */
   readonly hadUpToMs?: number;
-  /** Orders the moves of this prefix. Each move increments it, and a forced failover raises it by much more. */
+  /** Sequence number that orders the moves of this prefix. A normal move adds 1, and a forced failover adds a much larger amount. */
   readonly term: number;
 }
 
@@ -63,25 +65,28 @@ export interface Regions {
   readonly home: string;
   /** Prefixes with their own home region, sorted by prefix. */
   readonly homes?: readonly PrefixHome[];
-  /** Whether this region was empty when it was linked to the other regions, and got their data. */
+  /** Whether this region was empty when it was linked to the other regions, and copied their data. */
   readonly beganEmpty?: boolean;
   readonly others: readonly OtherRegion[];
   readonly former?: readonly FormerRegion[];
-  /** Members that left after keys had moved to this region, as in a forced failover. Their writes still count as writes of this region. */
+  /**
+   * Members that have left since keys moved to this region, for example in a forced failover. Records that they wrote are still treated as
+   * this region's own writes.
+   */
   readonly formerNodes?: readonly NodeId[];
-  /** Set if another region has removed this region: the name of that other region. All nodes here must then exit. */
+  /** The name of the region that has removed this region, if any. All nodes in this region must then exit. */
   readonly givenUpBy?: string;
 }
 
-/** The reply to a stranger: a node that the cluster record does not list as a peer. */
+/** The reply to a connecting node that the cluster record does not list as a peer. */
 export interface StrangerTerms {
-  /** The stranger's region, if the stranger is a new member of a known region. */
+  /** The node's region, if the node is a new member of a known region. */
   readonly region?: OtherRegion;
-  /** The version of the local cluster record in which the stranger, or its region, was removed. */
+  /** The version of the local cluster record in which the node, or its region, was removed. */
   readonly since?: number;
 }
 
-/** The reply to a node that the cluster record does not list. `founding` identifies that node's cluster. */
+/** Builds the reply to a node that the cluster record does not list. `founding` identifies that node's cluster. */
 export function strangerTerms(regions: Regions | undefined, founding: number): StrangerTerms {
   const region = regions?.others.find((other) => other.founding === founding);
   if (region !== undefined) return { region };
@@ -93,7 +98,7 @@ export function strangerTerms(regions: Regions | undefined, founding: number): S
 export interface RegionOffer {
   readonly id?: string;
   readonly founding: number;
-  /** The version of its record. */
+  /** The version of the sender's cluster record. */
   readonly version: number;
   readonly level: number;
   readonly partitions: number;
@@ -107,17 +112,17 @@ export function problemBetween(here: RegionOffer, other: RegionOffer): string | 
   const same = here.nodes.filter(({ id }) => other.nodes.some((node) => node.id === id));
   if (same.length > 0) {
     const ids = same.map(({ id }) => id).join(', ');
-    return `both have nodes called ${ids}: node ids must be unique over all regions`;
+    return `both clusters have nodes named ${ids}: node ids must be unique across all regions`;
   }
   const differs = (what: string, one: unknown, two: unknown): string | undefined =>
     JSON.stringify(one) === JSON.stringify(two)
       ? undefined
-      : `they have different ${what}: ${JSON.stringify(one)} here, and ${JSON.stringify(two)} there`;
+      : `the clusters have different ${what}: ${JSON.stringify(one)} in this cluster, ${JSON.stringify(two)} in the other`;
   const { n, r, w } = here.quorum;
   return (
     differs('numbers of partitions', here.partitions, other.partitions) ??
     differs('quorums', { n, r, w }, { n: other.quorum.n, r: other.quorum.r, w: other.quorum.w }) ??
-    differs('levels', here.level, other.level)
+    differs('compatibility levels', here.level, other.level)
   );
 }
 
@@ -131,7 +136,7 @@ export interface RegionTerms {
 /** Maximum number of regions. While a third region was being added, the first two would disagree on the list of regions. */
 export const regionsMax = 2;
 
-/** The settings that regions must share, as text. Two regions may exchange records only if their texts are equal. */
+/** Serialises the settings that regions must share. Two regions may exchange records only if they produce the same string. */
 export function sharedTerms({ settings = {}, regions }: Omit<RegionTerms, 'version'>): string {
   const { siblings = [], groups = [], wholeGroups = [] } = settings;
   const names = regions && [regions.here, ...regions.others.map(({ name }) => name)].toSorted();

@@ -1,5 +1,5 @@
 /**
- * Token = 64-bit hash of a key, as two unsigned 32-bit halves.
+ * A token is the 64-bit hash of a key, stored as two unsigned 32-bit halves.
  *
  * The hash is the first 64 bits of MurmurHash3 x86_128 (Austin Appleby, public domain). That variant uses only 32-bit multiplications, so
  * computing it needs no BigInt. Sequential keys spread evenly, unlike with FNV. It is not a cryptographic hash: distinct keys may have
@@ -12,7 +12,7 @@ export interface Token {
   readonly low: number;
 }
 
-/** The tokens from `first` to `last`, both included. */
+/** The tokens from `first` to `last`, inclusive. */
 export interface TokenRange {
   readonly first: Token;
   readonly last: Token;
@@ -57,7 +57,7 @@ function lastWord(bytes: Uint8Array, offset: number, end: number): number {
   return left === 2 ? two : two | ((bytes[offset + 2] ?? 0) << 16);
 }
 
-/** The token of a key: all of `bytes`, or those from `start` to before `end`. */
+/** Computes the token of the key in `bytes[start, end)`; by default, all of `bytes`. */
 export function tokenOf(bytes: Uint8Array, start = 0, end = bytes.length): Token {
   let h1 = 0;
   let h2 = 0;
@@ -97,12 +97,12 @@ export function tokenOf(bytes: Uint8Array, start = 0, end = bytes.length): Token
   return { high: h1 >>> 0, low: h2 >>> 0 };
 }
 
-/** Negative, zero or positive in ring order. */
+/** Compares two tokens in ring order, for sorting. */
 export function compareTokens(left: Token, right: Token): number {
   return left.high - right.high || left.low - right.low;
 }
 
-/** A token as operators see it: 16 hexadecimal digits. */
+/** Formats a token for display, as 16 hexadecimal digits. */
 export function textOfToken({ high, low }: Token): string {
   return high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0');
 }
@@ -117,7 +117,7 @@ export function partitionOfHigh(tokenHigh: number, partitions: number): number {
   return partitions === 1 ? 0 : tokenHigh >>> (Math.clz32(partitions) + 1);
 }
 
-/** The token that follows in ring order, or undefined after the last one. */
+/** Returns the next token in ring order; undefined if `token` is the largest. */
 export function tokenAfter(token: Token): Token | undefined {
   if (token.low < 0xffff_ffff) return { high: token.high, low: token.low + 1 };
   return token.high < 0xffff_ffff ? { high: token.high + 1, low: 0 } : undefined;

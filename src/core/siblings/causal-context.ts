@@ -1,13 +1,13 @@
 /**
- * A causal context records which versions of a key a client has read. The client sends this text back with its
+ * A causal context is an opaque string that records which versions of a key a client has read. The client sends it back with its next
  * write.
  *
- * The text begins with a checksum over the key and the rest: a context of another key would hide versions
- * that its writer never saw.
+ * The context starts with a checksum of the key and the context's body. This detects a context that belongs to another key, which would
+ * supersede versions that the client never saw.
  *
- * A context lists the versions as spans: ranges of one writer's timestamps. It is sent in a header, so it is truncated to
- * `contextSpansMax` spans. That is safe, since a truncated context supersedes fewer versions. But a replica that has missed an
- * overwrite may then show the overwritten version until it has caught up.
+ * A context lists the versions as spans: ranges of one writer's timestamps. It is sent in an HTTP header, so it is truncated to
+ * `contextSpansMax` spans. Truncation is safe, since a truncated context supersedes fewer versions. But a replica that has missed an
+ * overwrite may then return the overwritten version until it has caught up.
  */
 
 import { readUint32, writeUint32 } from '../bytes.ts';
@@ -20,10 +20,13 @@ import type { Sibling } from './sibling-state.ts';
 
 const checksumBytes = 4;
 
-/** Maximum number of spans in a context: 3 KiB of text, while headers may have 16 KiB. */
+/** Maximum number of spans in a context. They encode to 3 KiB, well below the 16 KiB limit on headers. */
 const contextSpansMax = 128;
 
-/** `siblings` are the versions that the client is shown. Their spans are kept first, then the most recent spans. */
+/**
+ * Encodes `seen` as a context. If it must be truncated, the spans that cover `siblings` (the versions returned to the client) are kept
+ * first, then the most recent spans.
+ */
 export function contextOf(
   key: Uint8Array,
   seen: Seen,

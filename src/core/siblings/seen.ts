@@ -1,48 +1,48 @@
 /**
- * The versions of a key that a writer has seen: the causal context of a sibling write.
+ * The causal context of a write to a key that keeps siblings: the versions of the key that the writer has seen.
  *
- * A version vector with the latest timestamp of each actor (coordinator) would be shorter, but would cover too much: a coordinator
- * that is not a replica of the key may not have seen its own earlier writes. So the context consists of spans: each says that all
- * versions of one actor in a range of timestamps have been seen. If a coordinator remembers its previous write of a key, its next
- * write carries that timestamp (`after`), so that the spans of the two writes can be merged.
+ * A version vector with the latest timestamp of each actor (coordinator) would be smaller, but would cover too much. A coordinator that is
+ * not a replica of the key may not have seen its own earlier writes. So the context consists of spans. A span states that all of one
+ * actor's versions in a range of timestamps have been seen. If a coordinator remembers its previous write to a key, its next write carries
+ * the previous timestamp (`after`), so that the spans of the two writes can be merged.
  *
- * Plain (last-write-wins) versions, from before a key kept siblings, are totally ordered: a writer that has seen one plain version
- * has seen all earlier ones, whichever node wrote them. So the newest plain version gets a span from time zero, stored under `~`
- * followed by its actor. Earlier releases preserve such spans.
+ * Last-write-wins (LWW) versions, written before the key kept siblings, are totally ordered. A writer that has seen one LWW version has in
+ * effect seen all earlier LWW versions, whichever node wrote them. So the newest LWW version gets a span that starts at time zero, stored
+ * under its actor id prefixed with `~`. Earlier releases preserve such spans.
  */
 
 import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 
-/** The times later than `after`, up to and including `to`. */
+/** The range of timestamps from `after` (exclusive) to `to` (inclusive). */
 export interface Span {
   readonly after: HlcTime;
   readonly to: HlcTime;
 }
 
-/** The spans of each actor, in order and with gaps between them. */
+/** Maps each actor to its spans, which are sorted and neither overlap nor touch. */
 export type Seen = ReadonlyMap<string, readonly Span[]>;
 
 export const nothingSeen: Seen = new Map();
 
-/** Marks the actor of a span for plain versions. No node id begins with it. */
+/** The prefix of the actor id in a span that covers LWW versions. No node id starts with it. */
 const plainMark = '~';
 const beginning: HlcTime = { wallMs: 0, counter: 0 };
 
-/** The context for one seen version. With `after`, it also states that the actor wrote no version between `after` and this version. */
+/** Returns a context that covers one version. If `after` is given, the span starts there: the actor wrote no other version in between. */
 export function seenOne({ wallMs, counter, actor }: Dot, after?: HlcTime): Seen {
   const to = { wallMs, counter };
   return new Map([[actor, [{ after: after ?? justBefore(to), to }]]]);
 }
 
-/** The context for one seen plain version, which also covers all earlier plain versions. */
+/** Returns a context that covers one LWW version and all earlier LWW versions. */
 export function seenPlain(dot: Dot): Seen {
   const { wallMs, counter, actor } = dot;
   const line = [{ after: beginning, to: { wallMs, counter } }];
   return new Map([...seenOne(dot), [plainMark + actor, line]]);
 }
 
-/** The newest plain version among the seen ones. */
+/** Returns the id of the newest LWW version in the context; undefined if there is none. */
 export function newestPlain(seen: Seen): Dot | undefined {
   let newest: Dot | undefined;
   for (const [marked, spans] of seen) {
@@ -62,14 +62,14 @@ function covers({ after, to }: Span, time: HlcTime): boolean {
   return compareTimes(after, time) < 0 && compareTimes(time, to) <= 0;
 }
 
-/** Whether a span of an actor covers one of these versions. */
+/** Whether `span`, which belongs to `actor`, covers any of `versions`. */
 export function coversAny(actor: string, span: Span, versions: readonly { readonly dot: Dot }[]): boolean {
   return versions.some(
     ({ dot }) => (dot.actor === actor || plainMark + dot.actor === actor) && covers(span, dot),
   );
 }
 
-/** Keeps the spans that `isKept` accepts. The result covers fewer versions, which is always safe. */
+/** Returns only the spans for which `isKept` is true. The result covers fewer versions, which is always safe. */
 export function partOfSeen(seen: Seen, isKept: (span: Span, actor: string) => boolean): Seen {
   const part = new Map<string, readonly Span[]>();
   for (const [actor, spans] of seen) {
@@ -99,7 +99,7 @@ function joinSpans(left: readonly Span[], right: readonly Span[]): readonly Span
   return joined;
 }
 
-/** The latest seen time of all actors; undefined if nothing was seen. */
+/** Returns the latest timestamp in the context, across all actors; undefined if the context is empty. */
 export function latestSeen(seen: Seen): HlcTime | undefined {
   let latest: HlcTime | undefined;
   for (const spans of seen.values()) {

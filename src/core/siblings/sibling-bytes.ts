@@ -1,24 +1,24 @@
 /**
- * The value of a record whose key keeps siblings. It has a content type of its own.
+ * The binary format of the value of a key that keeps siblings (concurrent versions). Such values have a dedicated content type.
  *
  *   value    0  u8   format, 1
- *            1  u8   1 for a write as it left its coordinator: its sibling, if any, has the record's own dot
- *            2  u16  actors with seen versions
- *            4  u16  siblings
- *            6  u64  of a write: time of its coordinator's last write of the key; 0 if that is unknown
- *           14       seen versions, siblings
+ *            1  u8   1 for a new write that has not been merged yet: its sibling, if any, takes the record's dot
+ *            2  u16  number of actors in the causal context
+ *            4  u16  number of siblings
+ *            6  u64  new writes only: time of the coordinator's previous write to the key; 0 if unknown
+ *           14       one `seen` entry per actor, then the siblings
  *   seen     0  u8   length of the actor
- *            1  u16  spans
+ *            1  u16  number of spans
  *            3       actor; for each span u64 after, u64 to
- *   sibling  0  u64  dot: time
- *            8  u48  expires at, wall milliseconds; 0 never
+ *   sibling  0  u64  time of the dot
+ *            8  u48  expiry time in wall milliseconds; 0 for no expiry
  *           14  u8   length of the dot's actor
  *           15  u8   length of the content type
  *           16  u32  length of the value
  *           20       actor, content type, value
  *
- * A dot is a version id: a time and an actor (the writer's id). The seen versions are the causal context (seen.ts). A time (u64) is
- * u48 wall milliseconds and u16 counter. Equal states have equal bytes.
+ * A dot is a version id: a time and an actor (the writer's id). The `seen` entries are the causal context (seen.ts). A time (u64) is u48
+ * wall milliseconds and u16 counter. The encoding is canonical: equal states give identical bytes.
  */
 
 import { FieldReader, FieldWriter } from '../field-bytes.ts';
@@ -30,17 +30,17 @@ import type { Sibling, SiblingState } from './sibling-state.ts';
 
 export const siblingsType = 'application/vnd.mini-dynamo.siblings';
 
-/** Maximum number of siblings that the format can count. */
+/** Maximum number of siblings that the format can represent. */
 export const siblingsCountMax = 0xffff;
 
 const format = 1;
 const headBytes = 14;
 const afterOffset = 6;
 
-/** A decoded value. If it is a new write (`isWrite`), the stored dot of its sibling is a placeholder for the dot of the record. */
+/** A decoded value. In a new write (`isWrite`), the sibling's dot is only a placeholder, and the record's dot must be used instead. */
 export interface SiblingValue extends SiblingState {
   readonly isWrite: boolean;
-  /** The timestamp of the coordinator's previous write of the key, if the coordinator remembers it. */
+  /** The timestamp of the coordinator's previous write to the key, if the coordinator remembers it. */
   readonly after: HlcTime | undefined;
 }
 
@@ -50,7 +50,7 @@ const time: Field<HlcTime> = {
   read: (reader) => ({ wallMs: reader.uint48(), counter: reader.uint16() }),
 };
 
-/** The seen versions of one actor. */
+/** Codec for one actor's entry in the causal context. */
 const seenOfActor: Field<readonly [actor: string, spans: readonly Span[]]> = {
   bytes: ([actor, spans]) => 3 + actor.length + 16 * spans.length,
   write: (writer, [actor, spans]) => {
@@ -93,12 +93,12 @@ export function encodeSiblings({ siblings, seen }: SiblingState, isWrite = false
   return writer.frame;
 }
 
-/** Adds the time of the coordinator's last write of the key to an encoded write. */
+/** Stores the time of the coordinator's previous write to the key in an already encoded write. */
 export function writeAfter(value: Uint8Array, after: HlcTime): void {
   time.write(new FieldWriter(value, afterOffset), after);
 }
 
-/** Undefined for invalid bytes. */
+/** Decodes the output of `encodeSiblings`; undefined if the bytes are malformed. */
 export function decodeSiblings(bytes: Uint8Array): SiblingValue | undefined {
   if (bytes[0] !== format) return undefined;
   return wholeOf(bytes, (reader) => {
@@ -118,7 +118,7 @@ export function encodeSeen(seen: Seen): Uint8Array {
   return writer.frame;
 }
 
-/** Undefined unless `encodeSeen` could have made the bytes. */
+/** Decodes the output of `encodeSeen`; undefined if the bytes are malformed. */
 export function decodeSeen(bytes: Uint8Array): Seen | undefined {
   return wholeOf(bytes, (reader) => readSeen(reader, reader.uint16()));
 }
@@ -136,7 +136,7 @@ function readSeen(reader: FieldReader, length: number): Seen {
   return new Map(Array.from({ length }, () => seenOfActor.read(reader)));
 }
 
-/** Decodes bytes; undefined unless `read` uses exactly all of them. */
+/** Decodes `bytes` with `read`; undefined if they are truncated or have trailing data. */
 function wholeOf<Value>(bytes: Uint8Array, read: (reader: FieldReader) => Value): Value | undefined {
   const reader = new FieldReader(bytes, 0, invalid);
   try {

@@ -1,4 +1,4 @@
-/** Decides which keys keep siblings: the keys under the sibling prefixes in the cluster's settings. */
+/** Decides which keys keep siblings (concurrent versions): the keys under the sibling prefixes in the cluster's settings. */
 
 import { NamedGroups } from '../groups/named-groups.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
@@ -9,15 +9,18 @@ export interface SiblingPrefix {
   /** What Redis `GET` returns for a key with several values: an error, or the newest value. */
   readonly redis: 'refuse' | 'newest';
   /**
-   * The time (wall ms) at which a command enabled siblings for this prefix in a running cluster. Siblings written since then have
+   * The time (wall ms) at which an operator enabled siblings for this prefix in a running cluster. Siblings written since then have
    * timestamps at or after this time.
    */
   readonly sinceMs?: number;
-  /** Names of the key groups that existed before this prefix was set. Their keys stay in the groups, and keep no siblings. */
+  /** The key groups that existed before siblings were enabled for this prefix. Their keys stay in the groups, and keep no siblings. */
   readonly groups?: readonly string[];
 }
 
-/** Sets `sinceMs` for each prefix. Keys that already kept siblings keep their earlier time, even if a different prefix covers them now. */
+/**
+ * Returns `prefixes` with `sinceMs` filled in. Keys that already kept siblings retain their original `sinceMs`, even if a different prefix
+ * covers them now.
+ */
 export function beginningAt(
   nowMs: number,
   prefixes: readonly SiblingPrefix[],
@@ -41,8 +44,8 @@ export function beginningAt(
 }
 
 /**
- * The store and the request handlers of a node share one instance. It changes only between configuration epochs, while no request is
- * in flight.
+ * The set of keys that keep siblings. A node's store and request handlers share one instance. The set changes only between configuration
+ * epochs, while no request is in flight.
  */
 export class SiblingKeys {
   #prefixes: readonly SiblingPrefix[] = [];
@@ -58,14 +61,14 @@ export class SiblingKeys {
   }
 
   /**
-   * A counter that grows whenever this node may have made a last-write-wins write to a key that keeps siblings. When it grows, the
-   * timestamps that the node remembers of its previous sibling writes are no longer valid.
+   * A counter that is incremented whenever this node may have made a last-write-wins write to a key that keeps siblings. An increment
+   * invalidates the node's cached timestamps of its previous sibling writes.
    */
   get plainTimes(): number {
     return this.#plainTimes;
   }
 
-  /** Notes a plain write that was in flight when its key began to keep siblings. */
+  /** Records that a last-write-wins write was in flight when siblings were enabled for its key. */
   writtenPlainly(): void {
     this.#plainTimes++;
   }
@@ -84,23 +87,23 @@ export class SiblingKeys {
     return this.prefixOf(key) !== undefined;
   }
 
-  /** Wall milliseconds since which a key keeps siblings; 0 if that is unknown, or if it keeps none. */
+  /** The time (wall ms) at which siblings were enabled for the key; 0 if the time is unknown, or if the key keeps no siblings. */
   sinceMs(key: KeyBytes): number {
     return this.prefixOf(key)?.sinceMs ?? 0;
   }
 
   /**
-   * Siblings with timestamps before this time lose to a later last-write-wins version. Infinity if the key keeps no siblings now: all
-   * its siblings then date from before any future time at which siblings are enabled again.
+   * Returns a cutoff time: a sibling written before it is superseded by any later last-write-wins version. The cutoff is the time at which
+   * siblings were enabled for the key, or Infinity if they are currently disabled.
    */
   plainUntilMs(key: KeyBytes): number {
     const prefix = this.prefixOf(key);
     return prefix === undefined ? Infinity : (prefix.sinceMs ?? 0);
   }
 
-  /** The prefix of a key that keeps siblings; undefined for a plain key. */
+  /** Returns the sibling prefix that covers the key; undefined for a last-write-wins key. */
   prefixOf(key: KeyBytes): SiblingPrefix | undefined {
-    // A hot path, and most clusters have no such keys.
+    // Return early: this is a hot path, and most clusters have no sibling prefixes.
     if (this.#parts.length === 0 || isLedger(key)) return undefined;
     const at = this.#parts.findIndex(
       ({ bytes, groups }) => beginsWith(key, bytes) && groups.recordOf(key) === undefined,

@@ -1,10 +1,11 @@
 /**
- * Records of keys that keep siblings. They are sent and stored like other records, but merged by joining their siblings.
+ * Records of keys that keep siblings (concurrent versions). They are sent and stored like other records, but two such records are merged by
+ * joining their sets of siblings.
  *
- * A joined record gets a later dot (version id: timestamp and actor) than both of its inputs, unless it equals the later input. So
- * the index, log replay and the Merkle tree, which compare only dots, keep the more complete record. Usually the dot is derived from
- * the content, so replicas that joined the same writes in a different order hold equal records. Otherwise anti-entropy makes them
- * equal.
+ * A joined record gets a later dot (version id: timestamp and actor) than both of its inputs, unless it equals the later input. This makes
+ * the more complete record win in the index, in log replay and in the Merkle tree, all of which compare only dots. Usually the dot is
+ * derived from the content, so replicas that joined the same writes in a different order hold identical records. If their dots do differ,
+ * anti-entropy reconciles them.
  */
 
 import { equalBytes } from '../bytes.ts';
@@ -20,8 +21,8 @@ import type { SiblingKeys } from './sibling-keys.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
 
 /**
- * The actor in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, which names
- * its coordinator.
+ * The actor (writer id) in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, which
+ * identifies its coordinator.
  */
 export const joinedActor = '~siblings';
 
@@ -30,7 +31,9 @@ export function holdsSiblings(record: StoredRecord): boolean {
   return record.actor === joinedActor || record.hasContentType(siblingsType);
 }
 
-/** The version that a reader of a single value sees: the newest sibling, or a plain value. */
+/**
+ * Returns the version to show to a client that expects a single value: the newest unexpired sibling, or `version` itself if there is none.
+ */
 export function shownVersion(version: Version, nowMs: number): Version {
   const { dot, tombstone, checksum } = version;
   const siblings = version.contentType === siblingsType ? decodeSiblings(version.value)?.siblings : undefined;
@@ -40,7 +43,7 @@ export function shownVersion(version: Version, nowMs: number): Version {
   return { dot, tombstone, checksum, value, contentType, expiresAtMs };
 }
 
-/** The result of `shownVersion` as a plain record with the same dot. */
+/** Converts a record with siblings to a single-value record with the same dot. The value is chosen by `shownVersion`. */
 export function plainRecordOf(record: StoredRecord, nowMs: number, checksum: Checksum): StoredRecord {
   if (!holdsSiblings(record)) return record;
   const { key, version } = record;
@@ -50,10 +53,12 @@ export function plainRecordOf(record: StoredRecord, nowMs: number, checksum: Che
   return encodeRecord({ key, dot, ...content }, checksum);
 }
 
-/** The siblings of a record. A plain value, from before its key kept siblings, is one sibling. */
+/**
+ * Returns the siblings of a record. A last-write-wins value, written before siblings were enabled for the key, is treated as one sibling.
+ */
 export function siblingsOf(record: StoredRecord): SiblingState {
   if (record.isIntent) {
-    // The key began to keep siblings during a transaction. The transaction may have been acknowledged, so its after image must stay.
+    // Siblings were enabled for the key during a transaction. The transaction may have been acknowledged, so keep its after image.
     const { after } = decodeIntent(record);
     return after === undefined ? { siblings: [], seen: seenPlain(record.version.dot) } : siblingsOf(after);
   }
@@ -71,8 +76,9 @@ export function siblingsOf(record: StoredRecord): SiblingState {
 }
 
 /**
- * Merges two records of one key. If the key keeps siblings, they are joined; otherwise the later record wins, but siblings are
- * still joined with siblings. Without `keys`, the key is assumed to keep siblings, so that nothing is lost.
+ * Merges two records of one key. If the key keeps siblings, the records are joined when either holds siblings. For any other key, they are
+ * joined only when both hold siblings. In all other cases the later record wins. If `keys` is omitted, the key is assumed to keep siblings,
+ * so that nothing is lost.
  */
 export function mergeHeld(
   left: StoredRecord,
@@ -86,8 +92,8 @@ export function mergeHeld(
 }
 
 /**
- * Joins two records of one key: returns one of them, or a new record with a later dot. `sinceMs` is when the key began to keep
- * siblings, or 0.
+ * Joins two records of one key. Returns one of them, or a new record with a later dot. `sinceMs` is the time at which siblings were enabled
+ * for the key, or 0 if unknown.
  */
 export function joinRecords(
   left: StoredRecord,
@@ -102,7 +108,7 @@ export function joinRecords(
     : recordOf(later.key, state, dotOf(state, later.version.dot), checksum);
 }
 
-/** Whether a record is exactly what `recordOf` writes for a state. */
+/** Whether `record` is a joined record that holds exactly `state`. */
 export function holdsJust(record: StoredRecord, state: SiblingState): boolean {
   return record.actor === joinedActor && equalBytes(record.version.value, encodeSiblings(state));
 }
@@ -124,8 +130,8 @@ export function recordOf(key: Uint8Array, state: SiblingState, dot: Dot, checksu
 }
 
 /**
- * The dot of a state: its latest seen time, with the counter raised for each further sibling. The dot is always later than
- * `after`.
+ * Derives the dot of a joined record from its state. It is the latest timestamp in the causal context, with the counter incremented once
+ * for each sibling after the first. The result is always later than `after`.
  */
 export function dotOf({ siblings, seen }: SiblingState, after: Dot | undefined): Dot {
   const latest = latestSeen(seen) ?? { wallMs: 0, counter: 0 };
@@ -134,7 +140,7 @@ export function dotOf({ siblings, seen }: SiblingState, after: Dot | undefined):
   return nextDot(after);
 }
 
-/** The first dot of a joined record that is later than `after`. */
+/** Returns a dot for a joined record, with the next timestamp after `after`. */
 export function nextDot(after: HlcTime): Dot {
   return { ...countedOn(after, 1), actor: joinedActor };
 }

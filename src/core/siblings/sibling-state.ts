@@ -1,13 +1,14 @@
 /**
- * The versions of a key that keeps siblings, and all versions that their writers have seen (dotted version vectors: Preguiça et
- * al. 2010).
+ * The state of a key that keeps siblings: its concurrent versions, and a causal context of all versions that their writers have seen
+ * (dotted version vectors: Preguiça et al. 2010).
  *
- * `joinStates` is commutative, associative and idempotent. It drops a version only if the other state has seen that version and no
- * longer contains it. So a write with the context of a read replaces the versions of that read, and keeps concurrent versions.
+ * `joinStates` is commutative, associative and idempotent. It drops a version only if the other state has seen that version and no longer
+ * contains it. So a write that carries the context of a read replaces the versions returned by that read, and preserves concurrent
+ * versions.
  *
- * Plain (last-write-wins) versions date from a time when the key kept no siblings. Only the newest plain version stays, since it
- * replaced the earlier ones without a context. If siblings were switched off and on again, the old siblings also lose to a plain
- * version written in between.
+ * Last-write-wins (LWW) versions date from a time when siblings were disabled for the key. Only the newest LWW version is kept, since LWW
+ * writes replace earlier versions without a context. If siblings were disabled and later re-enabled, an LWW version written in between also
+ * replaces the old siblings.
  */
 
 import { compareDots, type Dot } from '../record/dot.ts';
@@ -16,18 +17,18 @@ import { coversAny, hasSeen, joinSeen, newestPlain, partOfSeen, type Seen, type 
 export interface Sibling {
   readonly dot: Dot;
   readonly contentType: string;
-  /** Wall milliseconds from which the sibling counts as deleted; 0 for never. */
+  /** The sibling's expiry time (wall ms); 0 if it never expires. */
   readonly expiresAtMs: number;
   readonly value: Uint8Array;
 }
 
 export interface SiblingState {
-  /** In the order of their dots. */
+  /** The siblings, sorted by dot (version id). */
   readonly siblings: readonly Sibling[];
   readonly seen: Seen;
 }
 
-/** `sinceMs` is when the key began to keep siblings, or 0. */
+/** Joins two states of one key. `sinceMs` is the time at which siblings were enabled for the key, or 0 if unknown. */
 export function joinStates(left: SiblingState, right: SiblingState, sinceMs = 0): SiblingState {
   const seen = joinSeen(left.seen, right.seen);
   const newest = newestPlain(seen);
@@ -53,9 +54,9 @@ function holds({ siblings }: SiblingState, dot: Dot): boolean {
 }
 
 /**
- * Removes replaced versions up to `floorMs`, the tombstone GC watermark, from the causal context. `versions` are the versions that a
- * replica may still hold. Only for states older than the watermark: up to it, all replicas hold the same versions and no other
- * version can arrive, so that context is no longer needed.
+ * Prunes the causal context. Drops each span that ends at or before `floorMs` (the tombstone GC watermark), unless it covers one of
+ * `versions`, which a replica may still hold. Call it only for states older than the watermark. All replicas agree on the versions up to
+ * the watermark, and no more of them can arrive, so the dropped spans are no longer needed.
  */
 export function forgetReplaced(
   { siblings, seen }: SiblingState,

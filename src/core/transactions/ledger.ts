@@ -4,12 +4,12 @@
  *
  *   value  0  u8   format, 1
  *          1       entries
- *   entry  0  u48  ballot of the transaction: wall milliseconds
+ *   entry  0  u48  the transaction's ballot: wall milliseconds
  *          6  u16  counter
- *          8  u8   length of the actor
+ *          8  u8   length of the actor (the coordinator's writer id)
  *          9       actor
  *             u8   0 aborted, 1 committed
- *             u16  records of a committed transaction; for each the length of its key (u16) and the key
+ *             u16  number of keys, if committed; then each key, preceded by its length (u16)
  *
  * A ledger's key is `@db0/steps/<node>/<number>`. It belongs to no key group, and keeps no siblings.
  */
@@ -47,7 +47,7 @@ export function isLedger(key: KeyBytes): boolean {
   return key.keyLength > prefix.length && beginsWith(key, prefix);
 }
 
-/** The node that a ledger belongs to; undefined if the key is not a ledger. */
+/** Returns the id of the node that owns a ledger; undefined if the key is not a ledger. */
 export function ledgerNodeOf(key: KeyBytes): string | undefined {
   if (!isLedger(key)) return undefined;
   const { source, keyStart, keyLength } = key;
@@ -78,12 +78,15 @@ export function encodeLedger(list: readonly LedgerEntry[]): Uint8Array {
   return writer.frame;
 }
 
-/** Throws `FORMAT_UNSUPPORTED` for another format, and `RECORD_INVALID` for invalid bytes. */
+/** Decodes a ledger. Throws `FORMAT_UNSUPPORTED` for an unknown format, and `RECORD_INVALID` for malformed bytes. */
 export function decodeLedger(value: Uint8Array | undefined): readonly LedgerEntry[] {
   if (value === undefined) return [];
   if (value[0] !== format)
-    throw new StoreError('FORMAT_UNSUPPORTED', `a ledger of format ${value[0]}; this version reads 1`);
+    throw new StoreError(
+      'FORMAT_UNSUPPORTED',
+      `transaction ledger has unsupported format ${value[0]}; this release reads only format 1`,
+    );
   return entries.read(
-    new FieldReader(value, 1, (fault) => new StoreError('RECORD_INVALID', `the ledger ${fault}`)),
+    new FieldReader(value, 1, (fault) => new StoreError('RECORD_INVALID', `transaction ledger ${fault}`)),
   );
 }

@@ -1,26 +1,26 @@
 /**
  * The shape of a partition's Merkle tree: which tokens each tree node covers.
  *
- * The root (depth 0) covers the whole partition, and each node has 16 children, by the next four bits of the
- * token (Merkle 1987; DeCandia et al. 2007, §4.7). A store keeps only the root's hash. It computes the hash of any other tree node on
- * demand from that node's tokens, which are adjacent in the ordered index.
+ * The root (depth 0) covers the whole partition, and each tree node has 16 children, selected by the next four bits of the token (Merkle
+ * 1987; DeCandia et al. 2007, §4.7). A store keeps only the root's hash. It computes the hash of any other tree node on demand from that
+ * node's tokens, which are adjacent in the ordered index.
  */
 
 import { assert } from '../errors.ts';
 import type { TokenRange } from '../ring/token.ts';
 
-/** A node of the tree of one partition. */
+/** A node in the Merkle tree of one partition. */
 export interface TreeNode {
   readonly partition: number;
-  /** 0 at the root, at most `treeDepthMax`. */
+  /** The distance from the root: from 0 to `treeDepthMax`. */
   readonly depth: number;
-  /** The `4 × depth` bits that follow the bits of the partition in every token below the node. */
+  /** The `4 × depth` bits that all tokens under this node have in common, after the bits of the partition number. */
   readonly prefix: number;
 }
 
-/** Number of children of a node. With 16 of them, one difference among 16 million versions is found in six round trips. */
+/** The number of children per node. With 16, a single difference among 16 million versions is found in six round trips. */
 export const treeFanOut = 16;
-/** At this depth the prefix has 32 bits. With four billion leaves in a partition, a leaf rarely covers two tokens. */
+/** Maximum depth, at which the prefix has 32 bits. With four billion leaves per partition, a leaf rarely contains two keys. */
 export const treeDepthMax = 8;
 
 const tokenBits = 64;
@@ -31,7 +31,7 @@ export function treeRoot(partition: number): TreeNode {
   return { partition, depth: 0, prefix: 0 };
 }
 
-/** The children of a node in token order; none below `treeDepthMax`. */
+/** Returns the children of a node in token order. A node at `treeDepthMax` has no children. */
 export function treeChildren(node: TreeNode): readonly TreeNode[] {
   if (node.depth >= treeDepthMax) return [];
   const { partition, depth, prefix } = node;
@@ -51,11 +51,11 @@ export function isTreeNode(node: TreeNode, partitions: number): boolean {
   );
 }
 
-/** The tokens that a node covers, with `partitions` partitions (a power of two, at most 2^16). */
+/** Returns the token range that a node covers. `partitions` is the partition count: a power of two, at most 2^16. */
 export function treeRange(node: TreeNode, partitions: number): TokenRange {
-  assert(isTreeNode(node, partitions), 'a tree node lies in its partition');
+  assert(isTreeNode(node, partitions), 'expected a valid Merkle tree node');
   const fixedBits = Math.log2(partitions) + bitsPerLevel * node.depth;
-  // Below 2^48, so all products and quotients here are exact.
+  // `fixed` is less than 2^48, so the floating-point arithmetic that follows is exact.
   const fixed = node.partition * treeFanOut ** node.depth + node.prefix;
   if (fixedBits <= 32) {
     const width = 2 ** (32 - fixedBits);

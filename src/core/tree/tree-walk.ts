@@ -1,12 +1,12 @@
 /**
  * The Merkle tree walk of anti-entropy: finds the records that a peer holds and this node lacks (DeCandia et al. 2007, §4.7).
  *
- * A pure state machine, without messages or timers. It starts at the roots of some partitions and descends where the Merkle hashes
- * (`sums`) differ. In a range with few versions, it compares version lists. In a range where this node holds almost nothing, it
- * fetches everything. One request is in flight at a time: `next` returns it, and one of the `on…` methods takes the reply.
+ * The walk is a pure state machine, without I/O or timers. It starts at the roots of some partitions and descends where the Merkle hashes
+ * (`sums`) differ. In a range with few versions, it compares version lists. In a range where this node holds almost nothing, it fetches
+ * everything. One request is in flight at a time: `next` returns it, and one of the `on…` methods handles the reply.
  *
- * Repair only pulls: the peer finds its missing records by its own walk. Every reply shrinks the remaining tree, even a wrong
- * reply, so a walk terminates.
+ * Repair only pulls: the peer runs its own walk to find the records that it lacks. Every reply, even an incorrect one, shrinks the
+ * remaining tree, so a walk always terminates.
  */
 
 import { assert } from '../errors.ts';
@@ -22,26 +22,30 @@ import { equalSums, type SummedVersion, type VersionSum } from './version-sum.ts
  */
 const listedVersionsMax = 64;
 /**
- * If the peer has this many times more versions in a range, fetching all its records is cheaper than comparing version lists.
+ * If the peer has at least this many times as many versions in a range as this node, fetching all its records is cheaper than comparing
+ * version lists.
  */
 const fetchAllRatio = 8;
-/** If this node has this many times more versions in a range, looking up the peer's tokens is cheaper than listing all local versions. */
+/**
+ * If this node has at least this many times as many versions in a range as the peer, looking up the peer's tokens is cheaper than listing
+ * all local versions.
+ */
 const lookUpRatio = 4;
 
 export type WalkQuestion =
-  /** The sums of both sides. Ranges are disjoint and ascending, also in the other requests. */
+  /** Get the hash of each range from both replicas. In every kind of request, the ranges are disjoint and in ascending order. */
   | { readonly kind: 'sums'; readonly ranges: readonly TokenRange[] }
-  /** The versions of both sides. If `sparse`, this side lists only versions with tokens from the peer's list. */
+  /** List the versions on both replicas. If `sparse` is set, this node lists only versions whose tokens are in the peer's list. */
   | { readonly kind: 'versions'; readonly ranges: readonly TokenRange[]; readonly sparse: boolean }
-  /** All records of a range. */
+  /** Fetch all of the peer's records in a range. */
   | { readonly kind: 'range'; readonly range: TokenRange }
-  /** All records with these tokens. */
+  /** Fetch the peer's records with these tokens. */
   | { readonly kind: 'tokens'; readonly tokens: readonly Token[] };
 
 export class TreeWalk {
   readonly #partitions: number;
   readonly #upToMs: number;
-  /** Nodes whose sums are still to be compared. */
+  /** Tree nodes whose hashes have not been compared yet. */
   readonly #nodes: TreeNode[];
   readonly #ranges: TokenRange[] = [];
   readonly #lists: TokenRange[] = [];
@@ -62,12 +66,12 @@ export class TreeWalk {
     this.#nodes = options.roots.map(treeRoot);
   }
 
-  /** Partitions in which the two sides have different versions up to `upToMs`, whichever side lacks something. */
+  /** The partitions in which the two replicas' versions up to `upToMs` differ, regardless of which replica is behind. */
   get differentRoots(): readonly number[] {
     return this.#differentRoots;
   }
 
-  /** The next request; undefined at the end of the walk. */
+  /** Returns the next request; undefined once the walk is complete. */
   next(): WalkQuestion | undefined {
     if (this.#tokens.length >= limits.treeTokensPerRequest) return this.#askTokens();
     const range = this.#ranges.shift();
@@ -84,14 +88,17 @@ export class TreeWalk {
 
   onSums(own: readonly VersionSum[], theirs: readonly VersionSum[]): void {
     const asked = this.#asked;
-    assert(own.length === asked.length && theirs.length === asked.length, 'one sum for each range');
+    assert(
+      own.length === asked.length && theirs.length === asked.length,
+      'expected one hash for each requested range',
+    );
     asked.forEach((node, index) => {
       const [ownSum, theirSum] = [own[index], theirs[index]];
       if (ownSum !== undefined && theirSum !== undefined) this.#compare(node, ownSum, theirSum);
     });
   }
 
-  /** Takes the versions of both sides in the requested ranges. The ranges of `rest` are asked for again. */
+  /** Handles the version lists of both replicas. `rest` holds the ranges that the reply did not cover; they are requested again. */
   onVersions(lists: {
     readonly own: readonly SummedVersion[];
     readonly theirs: readonly SummedVersion[];
@@ -103,7 +110,7 @@ export class TreeWalk {
     this.#tokens.push(...tokens);
   }
 
-  /** Takes the ranges and tokens that a fetch has left over. */
+  /** Requeues the range or tokens that a partial fetch did not cover. */
   onFetched(rest: { readonly range?: TokenRange | undefined; readonly tokens?: readonly Token[] }): void {
     if (rest.range !== undefined) this.#ranges.unshift(rest.range);
     if (rest.tokens !== undefined) this.#tokens.push(...rest.tokens);
@@ -149,8 +156,8 @@ export class TreeWalk {
 }
 
 /**
- * Splits ranges into the parts before a token and the parts from the token on. Without a token, all ranges
- * count as before.
+ * Splits ranges at the token `at`: `before` covers the smaller tokens, and `from` covers the rest. If `at` is undefined, all ranges go into
+ * `before`.
  */
 export function splitRanges(
   ranges: readonly TokenRange[],
@@ -170,7 +177,7 @@ export function splitRanges(
   return { before, from };
 }
 
-/** The token before `token`, which must not be the first. */
+/** Returns the predecessor of `token`, which must not be zero. */
 function tokenBefore(token: Token): Token {
   return token.low > 0
     ? { high: token.high, low: token.low - 1 }

@@ -1,21 +1,22 @@
 /**
- * A sum is an order-independent hash of a set of versions: their hashes added up modulo 2^64, and their count.
+ * A version sum is an order-independent hash of a set of record versions. It consists of the sum of their hashes modulo 2^64, and their
+ * count.
  *
- * Two replicas whose sums are equal hold the same versions, up to chance (2^-64). A sum does not depend on the order in which its
- * versions came, so it is kept up to date by adding the new and subtracting the old: the incremental leaf of a Merkle tree (Merkle
- * 1987; AdHash, Bellare and Micciancio 1997). Crafted versions can make sums collide. Members trust each other, so a sum only has
- * to reveal faults.
+ * Two replicas with equal sums hold the same versions, barring a collision (probability 2^-64). Because order does not matter, a write
+ * updates the sum by adding the new version and subtracting the old version. So a sum can serve as an incrementally updated Merkle tree
+ * leaf (Merkle 1987; AdHash, Bellare and Micciancio 1997). An attacker could craft collisions, but members trust each other, so a sum only
+ * has to detect accidental differences.
  *
- * A version is hashed as five 32-bit words. Its index slot begins with the same words, so hashing allocates nothing:
+ * A version is hashed as five 32-bit words. The version's slot in the index starts with the same words, so hashing allocates nothing:
  *
  *   0 token high   1 token low   2 wall ms >>> 16   3 (wall ms & 0xffff) << 16 | counter   4 checksum
  *
- * The checksum covers the key, actor, expiry and flags, so the words omit them.
+ * The key, writer id, expiry and flags are not hashed separately, since the checksum covers them.
  */
 
 import type { Token } from '../ring/token.ts';
 
-/** The sum as two unsigned 32-bit halves, and the number of its versions. */
+/** A version sum: the hash as two unsigned 32-bit halves, and the number of versions. */
 export interface VersionSum {
   readonly high: number;
   readonly low: number;
@@ -69,7 +70,7 @@ export function equalSums(left: VersionSum, right: VersionSum): boolean {
 
 /** A mutable sum. */
 export class RunningSum implements VersionSum {
-  /** Both halves are signed, so that changing them allocates nothing. */
+  /** The halves are stored as signed integers, so that updating them allocates nothing. */
   #high = 0;
   #low = 0;
   #count = 0;
@@ -86,7 +87,7 @@ export class RunningSum implements VersionSum {
     return this.#count;
   }
 
-  /** Adds the version whose five words start at `at`. */
+  /** Adds the version whose five words start at `words[at]`. */
   addWords(words: Uint32Array, at: number): void {
     hashWords(words, at);
     const low = (this.#low + hashLow) | 0;
@@ -121,13 +122,13 @@ export class RunningSum implements VersionSum {
     this.#count = 0;
   }
 
-  /** The current sum. */
+  /** Returns a snapshot of the current sum. */
   value(): VersionSum {
     return { high: this.high, low: this.low, count: this.#count };
   }
 }
 
-/** Writes the five words of a version, from `at` on. */
+/** Writes the five words of a version into `words`, starting at index `at`. */
 export function writeVersionWords(version: SummedVersion, words: Uint32Array, at: number): void {
   const { token, wallMs, counter, checksum } = version;
   words[at] = token.high;

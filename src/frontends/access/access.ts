@@ -1,7 +1,7 @@
 /**
- * Authentication and authorization. Both frontends call it before they serve a request.
+ * Authentication and authorisation. The HTTP and Redis frontends both consult this module before they serve a request.
  *
- * In a cluster without users every client may do everything. `users` is then undefined, and a request needs no other check.
+ * If the cluster has no users, authentication is disabled: `users` is undefined, and every client has full access.
  */
 
 import type { Observer } from '../../ports/observer.ts';
@@ -12,25 +12,25 @@ import type { Permission } from './permission.ts';
 import type { User, Users } from './users.ts';
 
 export interface AccessOptions {
-  /** None by default. */
+  /** The cluster's users. If omitted, authentication is disabled. */
   readonly users?: Users | undefined;
   readonly observer: Observer;
-  /** Milliseconds on a monotonic clock. */
+  /** Returns the time in milliseconds on a monotonic clock. */
   readonly now?: () => number;
 }
 
-/** A request that was refused, for the log. It names neither keys, which may be secret, nor passwords. */
+/** Describes a refused request for the log. It must not contain passwords, or keys, which may also be secret. */
 export interface RefusedRequest {
-  /** Undefined for an unknown user. */
+  /** The user name; undefined if the client has not identified itself. */
   readonly user: string | undefined;
   readonly address: string;
   /** The text after "<user> was refused: " in the log message. */
   readonly reason: string;
 }
 
-/** An administrative action, for the audit log. It names no keys. */
+/** Describes an administrative action for the audit log. It must not contain keys. */
 export interface Act {
-  /** Undefined where there are no users. */
+  /** The user name; undefined if authentication is disabled. */
   readonly user: string | undefined;
   readonly address: string;
   /** The text after "<user> asked for " in the log message. */
@@ -39,13 +39,13 @@ export interface Act {
 
 export class Access {
   #users: Users | undefined;
-  /** There are no users, so every client may do everything. */
+  /** True if authentication is disabled, so that every client has full access. */
   isOpen: boolean;
   readonly #onChange = new Set<() => void>();
   readonly #observer: Observer;
   readonly #now: () => number;
   readonly #passwords: PasswordCheck;
-  /** When each kind of refusal was last logged, and how often it has occurred since; oldest first. */
+  /** For each kind of refusal, the time of its last log entry and the number of occurrences since then. Oldest entries come first. */
   readonly #logged = new Map<string, { readonly atMs: number; count: number }>();
 
   constructor({ users, observer, now = () => performance.now() }: AccessOptions) {
@@ -67,13 +67,13 @@ export class Access {
     for (const judgeAgain of this.#onChange) judgeAgain();
   }
 
-  /** Calls back whenever the users change; returns a function that unsubscribes. */
+  /** Registers a callback that runs whenever the users change. Returns a function that unregisters it. */
   onChange(judgeAgain: () => void): () => void {
     this.#onChange.add(judgeAgain);
     return () => void this.#onChange.delete(judgeAgain);
   }
 
-  /** An `Access` for other users, with the same log and clock. */
+  /** Creates an `Access` with a different set of users, and the same log and clock. */
   with(users: Users | undefined): Access {
     return new Access({ users, observer: this.#observer, now: this.#now });
   }
@@ -90,15 +90,17 @@ export class Access {
     return login instanceof Promise ? login.then(noted) : noted(login);
   }
 
-  /** Logs an action that changes, deletes or copies the whole store, with its user, before the action starts. */
+  /** Writes an audit log entry before an action that changes, deletes or copies the whole store. */
   asked({ user, address, act }: Act): void {
-    this.#observer.log('info', 'operator.asked', `${user ?? 'somebody'} asked for ${act}`, { address });
+    this.#observer.log('info', 'operator.asked', `${user ?? 'an unauthenticated client'} asked for ${act}`, {
+      address,
+    });
   }
 
   /** Counts a refusal, and logs it unless the same refusal was logged recently. */
   refused({ user, address, reason }: RefusedRequest): void {
     this.#observer.count('access.refused');
-    // Unauthenticated clients can invent any number of names and, with IPv6, use any number of addresses.
+    // Group unknown names together, and IPv6 addresses by network. Otherwise a client could flood the log by varying them.
     const known = user !== undefined && this.users?.named(user) !== undefined ? user : '';
     const source = JSON.stringify([known, sourceOf(address), reason]);
     const nowMs = this.#now();
@@ -113,7 +115,7 @@ export class Access {
       this.#logged.delete(oldest);
     }
     this.#logged.set(source, { atMs: nowMs, count: 0 });
-    const who = user === undefined ? 'a stranger' : JSON.stringify(user.slice(0, 64));
+    const who = user === undefined ? 'an unauthenticated client' : JSON.stringify(user.slice(0, 64));
     this.#observer.log('warn', 'access.refused', `${who} was refused: ${reason}`, {
       address,
       ...(last === undefined || last.count === 0 ? {} : { unlogged: last.count }),
@@ -127,7 +129,7 @@ const reasons = {
   busy: 'while too many password checks are queued',
 } as const;
 
-/** Whether a user has a permission, for every one of the keys that the request names. */
+/** Whether the user has the permission for all of `keys`. */
 export function isAllowed(
   user: User,
   permission: Permission | undefined,

@@ -7,7 +7,7 @@
 
 export class CheckQueue {
   readonly #atOnceMax: number;
-  /** The waiting checks by address; the next address to serve comes first. */
+  /** The queued checks for each address. The first entry is the next address to be served. */
   readonly #waiting = new Map<string, (() => Promise<void>)[]>();
   #running = 0;
 

@@ -1,4 +1,4 @@
-/** Counts wrong passwords by the address that they came from. */
+/** Counts failed password attempts per client address. */
 
 import { isIPv6 } from 'node:net';
 import { clientLimits } from '../client-limits.ts';
@@ -10,14 +10,14 @@ interface Failures {
 
 export class FailureCount {
   readonly #now: () => number;
-  /** The oldest first. */
+  /** The failures of each source (see `sourceOf`), oldest first. */
   readonly #bySource = new Map<string, Failures>();
 
   constructor(now: () => number) {
     this.#now = now;
   }
 
-  /** How long an address has to wait until it may try another password; 0 if it need not. */
+  /** Returns how long an address must wait before it may try another password; 0 if it is not blocked. */
   waitMsOf(address: string): number {
     const failures = this.#recentOf(sourceOf(address));
     if (failures === undefined || failures.count < clientLimits.loginFailuresMax) return 0;
@@ -47,14 +47,17 @@ export class FailureCount {
   }
 }
 
-/** An IPv4 address, or the network of an IPv6 address: a single client may have 2^64 addresses in it. */
+/**
+ * Returns the source by which a client is rate-limited: its IPv4 address, or the /64 prefix of its IPv6 address. A single client may
+ * control all addresses in a /64.
+ */
 export function sourceOf(address: string): string {
   if (!isIPv6(address)) return address;
   const mapped = /^::ffff:(\d+(?:\.\d+){3})$/i.exec(address)?.[1];
   if (mapped !== undefined) return mapped;
   const [head = '', tail] = address.replace(/%.*$/, '').split('::');
   const groups = head === '' ? [] : head.split(':');
-  // `::` stands for groups of zeros, and some of them may be among the first four.
+  // Expand `::`, since the zero groups that it abbreviates may be among the first four groups.
   const after = tail === undefined || tail === '' ? [] : tail.split(':');
   const zeros = tail === undefined ? 0 : 8 - groups.length - after.length;
   return [...groups, ...new Array<string>(zeros).fill('0'), ...after]

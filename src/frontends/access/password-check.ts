@@ -1,5 +1,5 @@
 /**
- * Checks names and passwords.
+ * Verifies user names and passwords.
  *
  * A password check is slow by design, so it is queued and runs off the event loop. Its result is cached, because clients send their
  * password with each request. An address with too many wrong guesses is blocked for a while, but cached credentials still work from
@@ -16,7 +16,7 @@ import { isPassword, parsePasswordHash, tokenHashOf } from './password-hash.ts';
 import type { User, Users } from './users.ts';
 
 export interface Credentials {
-  /** Undefined for a token, which identifies its user. */
+  /** The user name. It is undefined if the secret is a token, since a token identifies its user. */
   readonly name: string | undefined;
   /** The password or token. */
   readonly secret: string;
@@ -25,27 +25,27 @@ export interface Credentials {
 export type Login =
   | { readonly kind: 'known'; readonly user: User }
   | { readonly kind: 'wrong' }
-  /** Too many wrong passwords came from this address. */
+  /** This address has sent too many wrong passwords. */
   | { readonly kind: 'blocked'; readonly waitMs: number }
   /** Too many password checks are queued. */
   | { readonly kind: 'busy' };
 
 const wrong: Login = { kind: 'wrong' };
-/** Leaves one core for the event loop, and two of the four threads in Node's pool for disk I/O. */
+/** Default number of concurrent checks. It leaves one core for the event loop, and two of the four threads in Node's pool for disk I/O. */
 const usualChecksAtOnce = availableParallelism() > 2 ? 2 : 1;
-/** A secret read from a file often ends with a line break, which is never part of a name or secret. */
+/** Matches a trailing line break. A secret read from a file often ends with one, but it is never part of a name or secret. */
 const lineEnd = /\r?\n$/;
-/** Checked in place of the password of an unknown user, so that known and unknown names take equally long. */
+/** A dummy hash that is checked if the user is unknown, so that response times do not reveal which names exist. */
 const decoy = parsePasswordHash(`$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`);
 
 export class PasswordCheck {
   readonly #failures: FailureCount;
-  /** Only this process can compute digests with this key, so the time of a comparison reveals nothing. */
+  /** The HMAC key for the cached digests. Only this process knows it, so the timing of a digest comparison reveals nothing. */
   readonly #key = randomBytes(32);
   /** Cached results of password checks, oldest first. Each is a digest of the name, the stored hash and the password. */
   readonly #right = new Set<string>();
   readonly #wrong = new Set<string>();
-  /** Running and queued checks, by address and digest. A client that opens many connections at once needs only one check. */
+  /** Running and queued checks, by address and digest. Concurrent logins with the same credentials from one address share a check. */
   readonly #checking = new Map<string, Promise<void>>();
   readonly #queue: CheckQueue;
 
@@ -54,9 +54,9 @@ export class PasswordCheck {
     this.#queue = new CheckQueue(checksAtOnce);
   }
 
-  /** Authenticates a client; synchronously for a token and for a cached password. */
+  /** Authenticates a client. The result is synchronous for a token or a cached password. */
   login(users: Users, given: Credentials, address: string): Login | Promise<Login> {
-    // Normalize as in the users file; see `passwordFor` and `usersSchema`.
+    // Normalise the credentials in the same way as the users file does; see `passwordFor` and `usersSchema`.
     const name = given.name?.replace(lineEnd, '').normalize('NFC');
     const secret = given.secret.replace(lineEnd, '');
     const owner = users.withToken(tokenHashOf(secret));
@@ -100,7 +100,7 @@ export class PasswordCheck {
   }
 }
 
-/** Decodes a name or password as UTF-8, or as latin1, which some clients still send. */
+/** Decodes a name or password as UTF-8. Falls back to Latin-1, which some clients still send. */
 export function textOfSecret(bytes: Buffer = Buffer.alloc(0)): string {
   return bytes.toString(isUtf8(bytes) ? 'utf8' : 'latin1');
 }

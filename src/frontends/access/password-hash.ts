@@ -1,20 +1,20 @@
 /**
- * Passwords and tokens as they are stored: as one-way hashes.
+ * The stored form of passwords and tokens: one-way hashes.
  *
- *   $scrypt$ln=14,r=8,p=5$<salt>$<hash>    a password: 2^14 blocks of 8 × 128 bytes, five times; base64 without padding
+ *   $scrypt$ln=14,r=8,p=5$<salt>$<hash>    a password: scrypt with N = 2^14, r = 8, p = 5; base64 without padding
  *   $sha256$<hash>                         a token
  *
- * People choose passwords that can be guessed, so each guess has to be expensive. A token is 256 random bits, too
- * many to guess, so a fast hash is enough, and a program can send it with each request at no cost.
+ * Passwords can be guessed, so each guess must be expensive. A token has 256 random bits and cannot be guessed, so a fast hash is enough.
+ * This makes it cheap to verify a token on every request.
  */
 
 import { createHash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 
 export interface PasswordHash {
-  /** As it is stored. */
+  /** The encoded hash, as stored in the users file. */
   readonly text: string;
-  /** The base-2 logarithm of the cost, the size of a block, and the repetitions. */
+  /** The scrypt parameters: the base-2 logarithm of the cost N, the block size, and the parallelism. */
   readonly cost: { readonly ln: number; readonly r: number; readonly p: number };
   readonly salt: Buffer;
   readonly hash: Buffer;
@@ -22,7 +22,7 @@ export interface PasswordHash {
 
 /** OWASP's recommended scrypt parameters for 16 MiB of memory. One hash takes a quarter of a second on one core. */
 const usualCost: PasswordHash['cost'] = { ln: 14, r: 8, p: 5 };
-/** A users file is refused if checking one of its hashes takes more memory, since any client can cause a check. */
+/** Maximum memory for checking one hash. A users file with a more expensive hash is rejected, since any client can trigger a check. */
 const bytesMax = 256 * 1024 * 1024;
 const repetitionsMax = 16;
 const hashBytes = 32;
@@ -45,7 +45,7 @@ export async function hashPassword(password: string, cost = usualCost): Promise<
   return { text, cost, salt, hash };
 }
 
-/** Parses a stored hash; undefined for any other text and for a cost beyond the limits. */
+/** Parses a stored hash; undefined if the text is malformed or its cost exceeds the limits. */
 export function parsePasswordHash(text: string): PasswordHash | undefined {
   const [, ln, r, p, salt = '', hash = ''] = form.exec(text) ?? [];
   const cost = { ln: Number(ln), r: Number(r), p: Number(p) };
@@ -59,7 +59,7 @@ export async function isPassword(password: string, { cost, salt, hash }: Passwor
   return timingSafeEqual(await hashOf(password, cost, salt), hash);
 }
 
-/** A new token. Its prefix lets secret scanners recognize it. */
+/** Generates a token. Its prefix lets secret scanners recognise it. */
 export function newToken(): string {
   return `mdt_${randomBytes(32).toString('base64url')}`;
 }
@@ -75,7 +75,7 @@ export function isTokenHash(text: string): boolean {
 
 function hashOf(password: string, cost: PasswordHash['cost'], salt: Buffer): Promise<Buffer> {
   const { ln, r, p } = cost;
-  // An é is one character or two, depending on the keyboard; both are the same password.
+  // Normalise, so that a password matches whether the keyboard produces é as one code point or as two.
   return derive(password.normalize('NFC'), salt, hashBytes, { N: 2 ** ln, r, p, maxmem: 2 * bytesMax });
 }
 

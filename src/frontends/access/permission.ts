@@ -1,28 +1,28 @@
 /**
- * The permissions that requests need if the cluster has users. Each route (`http/route.ts`) and each Redis command
- * (`redis/define-command.ts`) declares one.
+ * The permissions that requests need when authentication is enabled. Each HTTP route (`http/route.ts`) and each Redis command
+ * (`redis/define-command.ts`) declares the permission that it needs.
  *
- * A request without a key still uses the node's CPU, reveals information or affects other clients, so its effect decides its
- * permission.
+ * A request that accesses no key can still use the node's CPU, reveal information or affect other clients. Its permission is chosen
+ * according to those effects.
  */
 
 export type Permission =
-  /** Open to every client: the call authenticates, or reveals nothing of the store. */
+  /** Allowed for every client, because the request either authenticates or reveals nothing about the store. */
   | 'none'
-  /** Open to every user. The answer covers only keys that the user may read. */
+  /** Allowed for every user. The reply includes only keys that the user may read. */
   | 'user'
-  /** To read every key that the request names. */
+  /** Requires read access to every key in the request. */
   | 'read'
-  /** To write every key that the request names. If it names none, to write at least one prefix. */
+  /** Requires write access to every key in the request. A request without keys requires write access to at least one prefix. */
   | 'write'
   /**
-   * To read every key that the request names, and to run code on the node. A script can block the only thread for a quarter of a
-   * second at a time, so anonymous clients may run scripts only if they may write some keys.
+   * Requires read access to every key in the request, and allows running code on the node. A script can block the event loop for a quarter
+   * of a second at a time, so anonymous clients may run scripts only if they have write access to some keys.
    */
   | 'script'
-  /** To see the nodes' statistics, which reveal no key. */
+  /** Allows viewing node statistics, which reveal no keys. */
   | 'monitor'
-  /** To do everything: see the whole store, and change or delete the state that all users share. */
+  /** Allows everything, including viewing the whole store and changing or deleting state that all users share. */
   | 'admin';
 
 /** The permission for a request to `/kv`; undefined for a method that neither reads nor writes. */

@@ -1,5 +1,5 @@
 /**
- * The users of a cluster and their permissions: to read or write keys with certain prefixes, or to do everything.
+ * The users of a cluster and their permissions. A user has read or write access to certain key prefixes, or is an administrator.
  *
  * A user who may write a key may read it too, since most updates return the previous value.
  */
@@ -12,9 +12,9 @@ import type { PasswordHash } from './password-hash.ts';
 export interface UserEntry {
   readonly name: string;
   readonly password?: PasswordHash | undefined;
-  /** The hash of a generated token, see `tokenHashOf`. */
+  /** The hash of the user's generated token; see `tokenHashOf`. */
   readonly token?: string | undefined;
-  /** Key prefixes; the empty prefix matches all keys. */
+  /** The key prefixes that the user may read and write, respectively. The empty prefix matches all keys. */
   readonly read: readonly string[];
   readonly write: readonly string[];
   /** Prefixes of the channels to which the user may publish and subscribe; none by default. */
@@ -51,7 +51,7 @@ export class User {
     this.#readable = [...this.#writable, ...read.map(bytesOf)];
     this.#channels = (isAdmin ? [''] : channels).map(bytesOf);
     const isKnown = password !== undefined || token !== undefined;
-    // The empty token marks a user who must authenticate, and matches no secret.
+    // The empty placeholder token shows that the user must authenticate. No secret matches it.
     this.rights = { name, read, write, channels, isMonitor, isAdmin, ...(isKnown ? { token: '' } : {}) };
   }
 
@@ -81,12 +81,12 @@ export class User {
     return this.#writable.length > 0;
   }
 
-  /** Whether every client that reaches the node may be this user, without a password or token. */
+  /** Whether the user has neither a password nor a token, so that any client can act as this user. */
   get isForStrangers(): boolean {
     return this.password === undefined && this.token === undefined;
   }
 
-  /** Whether both entries have the same password and token, so that an earlier authentication stays valid. */
+  /** Whether both users have the same password and token, so that an earlier authentication stays valid. */
   hasSecretsOf(other: User): boolean {
     return this.password?.text === other.password?.text && this.token === other.token;
   }
@@ -117,7 +117,10 @@ export class Users {
     return this.#byToken.get(hash);
   }
 
-  /** The current entry of an authenticated user; undefined once the user is removed or its secret has changed. */
+  /**
+   * Returns the current entry of a user who authenticated earlier; undefined if the user was removed or their password or token has
+   * changed.
+   */
   presentOf(user: User): User | undefined {
     const present = this.#byName.get(user.name);
     return present === user || present?.hasSecretsOf(user) === true ? present : undefined;

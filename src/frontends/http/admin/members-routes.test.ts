@@ -43,7 +43,7 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
 
   const old = await ask(harness, 'POST', '/cluster/apply', { version: 1 });
   assert.deepEqual([old.status, old.body.code], [409, 'CONDITION_FAILED']);
-  assert.match(old.body.message, /look at the new plan, 2/);
+  assert.match(old.body.message, /review the current plan \(2\)/);
   assert.deepEqual(await ask(harness, 'POST', '/cluster/apply', { version: 2 }), {
     status: 202,
     body: { version: 3 },
@@ -149,7 +149,7 @@ test('an invalid body is refused with its field, and other errors with their rea
     [
       'wishes',
       wishes({ id: 'n1', go: 'leave' }, { id: 'n2', go: 'leave' }),
-      /1 members would stay.*: add new members first$/,
+      /too few members would remain: 1,.*: add new members first$/,
     ],
     ['settings', {}, /must contain at least one setting$/],
     ['settings', { siblings: ['cart/', 'cart/a'] }, /^siblings\.1: must not begin with siblings\[0\]/],
