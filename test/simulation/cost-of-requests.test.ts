@@ -88,5 +88,5 @@ test('a transaction stops running commands about the node once their replies are
     for (let count = 0; count < 80; count++) await client.ask(`ECHO ${long}`);
     const replies = await client.ask('EXEC');
     assert.ok(Array.isArray(replies) && replies[0] === long);
-    assert.match(String(replies.at(-1)).slice(0, 100), /the replies before this one have more than/);
+    assert.match(String(replies.at(-1)).slice(0, 100), /earlier replies in the transaction exceed/);
   }));

@@ -160,7 +160,7 @@ test('invalid input names its field and changes nothing', async (t) => {
     ['/internal/get', { key: 5 }, /^key: must be of type string$/],
     ['/internal/get', { key: 'a', key_base64: 'YQ==' }, /^give either key or key_base64/],
     ['/internal/get', { key_base64: 'a' }, /^key_base64 is not base64/],
-    ['/internal/get', { key: '\ud800' }, /^key holds half a surrogate pair/],
+    ['/internal/get', { key: '\ud800' }, /^key contains an unpaired UTF-16 surrogate/],
     ['/internal/get', { ky: 'a' }, /^ky: unknown field$/],
     ['/internal/get', [], /^body: must be of type object$/],
     ['/internal/get', 'k', /^body: must be of type object$/],

@@ -7,9 +7,9 @@
  *            sorted set: members by score, then by name; stream: see `Stream.inOnePiece`
  *   scores   of a sorted set: 8 bytes each (IEEE 754, big-endian), in the same order
  *
- * A field, value, member or item is its length and that many bytes, see text-codec.ts.
+ * Fields, values, members and items are length-prefixed byte strings (see text-codec.ts).
  *
- * Clients can store any bytes under these content types, so decoding trusts none of them.
+ * Clients can store any bytes under these content types, so the decoder validates all input.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -24,11 +24,11 @@ import { SortedSet } from './collections/sorted-set.ts';
 import { Stream } from './streams/stream.ts';
 import { numberText, TextReader } from './text-codec.ts';
 
-/** A collection, small or large. */
+/** A Redis value of any type other than string. */
 export type Collection = Hash | MemberSet | SortedSet | List | Stream;
 export type CollectionKind = Collection['kind'];
 
-/** A value as the store keeps it. */
+/** A value in its stored form: bytes and a content type. */
 export interface StoredValue {
   readonly value: Uint8Array;
   readonly contentType: string;
@@ -74,12 +74,12 @@ export const collectionKinds: Readonly<Record<CollectionKind, KindOfCollection>>
   },
 };
 
-/** The kinds by their content types. */
+/** Maps each content type to its collection kind. */
 export const kinds = new Map(
   Object.entries(collectionKinds).map(([kind, { contentType }]) => [contentType, kind as CollectionKind]),
 );
 
-/** Builds a small collection from elements. */
+/** Builds an in-memory collection from elements. */
 export function collectionOf(
   kind: Exclude<CollectionKind, 'stream'>,
   elements: readonly Element[],
@@ -87,7 +87,7 @@ export function collectionOf(
   return (collectionKinds[kind].create() as Exclude<Collection, Stream>).append(elements);
 }
 
-/** Throws `VALUE_TOO_LARGE` for a collection that is larger than the limit. */
+/** Encodes a collection as one value. Throws `VALUE_TOO_LARGE` if the result would exceed `bytesMax`. */
 export function encodeCollection(
   { kind, size, inOnePiece }: Collection,
   bytesMax: number = clientLimits.collectionBytesMax,
@@ -108,12 +108,12 @@ export function encodeCollection(
   return { value, contentType: collectionKinds[kind].contentType };
 }
 
-/** Whether the content type and format byte are those of a small hash with expiring fields. The rest is not validated. */
+/** Whether the content type and format byte indicate a hash with expiring fields. The remaining bytes are not validated. */
 export function isExpiringHash({ value, contentType }: StoredValue): boolean {
   return value[0] === expiringFormat && contentType === collectionKinds.hash.contentType;
 }
 
-/** Undefined for a value that is not a valid collection, whatever its content type, and for a value over the limit. */
+/** Decodes a collection. Returns undefined if the content type is not a collection type, or the bytes are invalid or exceed `bytesMax`. */
 export function decodeCollection(
   { value, contentType }: StoredValue,
   bytesMax: number = clientLimits.clientOutputBytesMax,
@@ -128,6 +128,6 @@ export function decodeCollection(
     ? Hash.readExpiring(reader, count)
     : collectionKinds[kind].read(reader, count);
   if (collection === undefined || (count === 0 && kind !== 'stream')) return undefined;
-  // A name that occurs twice leaves the size below the count.
+  // The size check rejects duplicate fields or members, which would make the size less than `count`.
   return reader.isAtEnd && collection.size === count ? collection : undefined;
 }

@@ -1,6 +1,6 @@
 /**
  * Splits large collections into parts, so that exports and imports never hold a whole collection in memory. Positions follow the
- * collection's stored order. The first part of a stream also has its consumer groups.
+ * collection's stored order. The first part of a stream also includes the stream's consumer groups.
  */
 
 import { collectionOf, encodeCollection, type Collection, type StoredValue } from './collection-codec.ts';
@@ -9,24 +9,26 @@ import { joinStream } from './streams/stream-content.ts';
 
 /** A range of elements, encoded with the content type of the whole collection. */
 export interface CollectionPart extends StoredValue {
-  /** The position of the first element, and the position after the last. */
+  /** The position of the part's first element in the collection. `end` is exclusive. */
   readonly start: number;
   readonly end: number;
 }
 
 type OfElements = Exclude<Collection, { readonly kind: 'stream' }>;
 
-/** Limits a part's size: an import appends each part in one atomic update, which may write a B+tree page for each element. */
+/**
+ * The maximum number of elements in a part. An import appends each part in one atomic update, which may write a B+tree page per element.
+ */
 const partElementsMax = 5_000;
 const partBytesMax = 256 * 1024;
 const elementsAtOnce = 256;
 
-/** The part that begins at a position, which must be within the collection. */
+/** Returns the part that begins at position `start`, which must be within the collection. */
 export function partFrom(collection: Collection, start: number): CollectionPart {
   return partsOf(collection, start).next().value as CollectionPart;
 }
 
-/** All parts from a position on; one part for a small collection. */
+/** Yields the parts from position `first` to the end. A small collection has only one part. */
 export function* partsOf(collection: Collection, first = 0): Generator<CollectionPart> {
   const { size } = collection;
   const cut = collection.kind === 'stream' ? streamCut(collection) : elementsCut(collection);
@@ -49,7 +51,10 @@ export function withPart(collection: Collection, part: Collection): Collection {
   return collection;
 }
 
-/** The expiry of a record once a part is added. Each part of a hash carries the time at which the hash's last field expires. */
+/**
+ * The expiry to set on the stored record after `part` is appended. If all fields of a hash expire, its record must expire with the last
+ * field, so each part of such a hash carries that time.
+ */
 export function expiryWithPart(expiresAtMs: number, part: Collection): number {
   const endMs = part.kind === 'hash' ? part.end?.recordMs : undefined;
   return endMs !== undefined && (expiresAtMs === 0 || endMs < expiresAtMs) ? endMs : expiresAtMs;
@@ -81,7 +86,7 @@ function elementsCut(collection: OfElements): (start: number) => Collection {
       const next = slice(from, from + elementsAtOnce);
       for (const element of next) {
         bytes += lengthOf(element);
-        // A single large element is a part of its own.
+        // An element that exceeds the size limit gets a part of its own.
         const isFull = elements.length >= partElementsMax || bytes > partBytesMax;
         if (isFull && elements.length > 0) return partOf(elements);
         elements.push(element);

@@ -1,4 +1,4 @@
-/** Helpers for hashes with expiring fields (collections/hash.ts), for code that has a stored value or the outcome of a read. */
+/** Helpers for hashes with expiring fields (collections/hash.ts). They operate on stored values and read results. */
 
 import { StoreError } from '../../core/errors.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
@@ -19,7 +19,7 @@ export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesF
   if (storesFieldExpiries) return;
   throw new StoreError(
     'NOT_SUPPORTED',
-    `hash fields that expire need compatibility level ${levelFor.fieldExpiries}, which the cluster reaches once all nodes run this release (mini-dynamo members)`,
+    `hash fields that expire need compatibility level ${levelFor.fieldExpiries}, which the cluster reaches once all nodes run this release (check with mini-dynamo members)`,
   );
 }
 
@@ -30,8 +30,8 @@ export function expiringHashOf(stored: StoredValue): Hash | undefined {
 }
 
 /**
- * Prepares a value for writing: a hash's record must expire with its last field. For a part of a hash, pass the whole hash's
- * `lastMs`.
+ * Prepares a value for writing. If it is a hash whose fields all expire, the record must expire no later than the last field. If the value
+ * is only part of a hash, pass the whole hash's last field expiry as `lastMs`.
  */
 export function endingWithFields(
   key: StoredValue & { readonly expiresAtMs: number },
@@ -43,7 +43,10 @@ export function endingWithFields(
   return { ...encodeCollection(hash, Infinity), expiresAtMs };
 }
 
-/** When the next field of a hash expires after `afterMs`; 0 if none does. Returns `afterMs` if the pages cannot be read. */
+/**
+ * The time of a hash's first field expiry after `afterMs`, or 0 if there is none. Returns `afterMs` if the hash's B+tree pages cannot be
+ * read.
+ */
 export async function nextFieldExpiryMs(
   node: Pick<NodeApi, 'pagesOf'>,
   read: ReadOutcome,

@@ -1,14 +1,15 @@
 /**
- * Keys in JSON. JSON text cannot hold every key: a key that is valid UTF-8 goes in the field `key`, and any other key in `key_base64`. A
- * key that is used as a property name is written unchanged, unless it is not UTF-8 or itself begins with `base64:`. Such a key is written
- * as `base64:…`, so that no two keys share a name.
+ * Encodes keys, which are arbitrary bytes, in JSON.
+ *
+ * A key that is valid UTF-8 goes in the field `key`, and any other key in `key_base64`. A key that is used as a property name is written
+ * unchanged, unless it is not UTF-8 or begins with `base64:`. Such a key is written as `base64:…`, so that no two keys share a name.
  */
 
 import * as z from 'zod';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 
-/** The fields of a schema that name a key. */
+/** The schema of the JSON fields that hold a key. */
 export const keyFields = { key: z.string().exactOptional(), key_base64: z.string().exactOptional() };
 
 export interface KeyFields {
@@ -27,27 +28,27 @@ export function keyOfFields(fields: KeyFields, within = ''): Uint8Array {
     throw badRequest(`give either ${within}key or ${within}key_base64, not both`);
   }
   if (key !== undefined && !key.isWellFormed()) {
-    throw badRequest(`${within}key holds half a surrogate pair; use ${within}key_base64`);
+    throw badRequest(`${within}key contains an unpaired UTF-16 surrogate; use ${within}key_base64`);
   }
   const bytes = key === undefined ? decodeBase64(encoded ?? '', `${within}key_base64`) : Buffer.from(key);
   if (bytes.length === 0) throw new StoreError('MISSING_KEY', 'missing key');
   return checkKeyLength(bytes);
 }
 
-/** The fields that name a key; `keyOfFields` reads them back. */
+/** Encodes a key as JSON fields; the inverse of `keyOfFields`. */
 export function keyFieldsOf(key: Uint8Array): KeyFields {
   const text = utf8TextOf(key);
   return text === undefined ? { key_base64: encodeBase64(key) } : { key: text };
 }
 
-/** A key as the name of a property. */
+/** Encodes a key as a JSON property name. */
 export function keyNameOf(key: Uint8Array): string {
   const text = utf8TextOf(key);
   if (text === undefined || text.startsWith(base64Prefix)) return base64Prefix + encodeBase64(key);
   return text;
 }
 
-/** Decodes strict standard base64 with padding. Throws `BAD_REQUEST` naming the field. */
+/** Decodes padded standard base64. If the text is invalid, throws a `BAD_REQUEST` error that names `field`. */
 export function decodeBase64(text: string, field: string): Uint8Array {
   if (text.length % 4 !== 0 || !base64.test(text)) {
     throw badRequest(`${field} is not base64 (standard alphabet, padded)`);
@@ -59,7 +60,7 @@ export function encodeBase64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64');
 }
 
-/** The text of these bytes; undefined if they are not UTF-8. */
+/** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
 export function utf8TextOf(bytes: Uint8Array): string | undefined {
   try {
     return utf8.decode(bytes);

@@ -14,19 +14,19 @@ import { textOfId } from './streams/stream-id.ts';
 import type { Stream } from './streams/stream.ts';
 
 export interface ShownForm {
-  /** True for a collection, whose form depends on `Accept`. */
+  /** Whether the value is a collection. If so, its representation depends on the `Accept` header. */
   readonly isCollection: boolean;
   readonly isJson: boolean;
 }
 
 export interface ShownValue extends StoredValue, ShownForm {}
 
-/** A value from a read. A large collection may already have its JSON, which was built incrementally. */
+/** A value returned by a read. `json` is set if the value is a large collection that the read has already converted to JSON. */
 export interface ReadValue extends StoredValue {
   readonly json?: Uint8Array | undefined;
 }
 
-/** The form in which a value of this type is shown, if its bytes are valid for the type. */
+/** Chooses the HTTP representation for a content type and `Accept` header. Assumes that the value's bytes are valid for the type. */
 export function shownFormOf(contentType: string, accept = ''): ShownForm {
   const isCollection = kinds.has(contentType);
   const types = isCollection
@@ -36,7 +36,8 @@ export function shownFormOf(contentType: string, accept = ''): ShownForm {
 }
 
 /**
- * A value as an HTTP client gets it: a collection as JSON, unless `accept` names its stored type, and any other value unchanged.
+ * Converts a value for an HTTP response. A collection becomes JSON, unless `accept` names its stored content type. Other values are
+ * unchanged.
  */
 export function shownValueOf({ value, contentType, json: made }: ReadValue, accept = ''): ShownValue {
   if (made !== undefined) {
@@ -51,13 +52,14 @@ export function shownValueOf({ value, contentType, json: made }: ReadValue, acce
 }
 
 /**
- * A hash is an object, a set or list an array, and a sorted set an array of `[member, score]` in its order.
- * Infinite scores are the strings `"inf"` and `"-inf"`. A stream is an object with its entries, metadata and consumer groups.
+ * Converts a collection to JSON. A hash becomes an object, and a set or list becomes an array. A sorted set becomes an ordered array of
+ * `[member, score]`, with infinite scores written as `"inf"` and `"-inf"`. A stream becomes an object with its entries, metadata and
+ * consumer groups.
  */
 export function jsonOf(collection: Collection): string {
   switch (collection.kind) {
     case 'hash': {
-      // Written by hand because an object would put fields that look like numbers first.
+      // Build the JSON directly, because a JavaScript object would reorder fields with integer names.
       const fields = Array.from(collection, ([field, value]) => `${ofText(field)}:${ofText(value)}`);
       return `{${fields.join()}}`;
     }
@@ -74,14 +76,14 @@ export function jsonOf(collection: Collection): string {
   }
 }
 
-/** The expiries of a hash as an object, with the fields written as `jsonOf` writes them. */
+/** A JSON object that maps hash fields to their expiry times. Field names are encoded as in `jsonOf`. */
 export function expiriesJsonOf({ expiries }: Hash): string {
   return `{${Array.from(expiries, ([field, atMs]) => `${ofText(field)}:${atMs}`).join()}}`;
 }
 
-/** A stream with its groups, as exports keep it. */
+/** The JSON form of a stream, including its consumer groups. Exports also use it. */
 interface StreamJson {
-  /** Id and fields of each entry: alternating names and values. */
+  /** The id and fields of each entry. `fields` alternates between names and values. */
   readonly entries: readonly (readonly [id: string, fields: readonly string[]])[];
   readonly last_id: string;
   readonly max_deleted_id: string;

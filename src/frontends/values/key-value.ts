@@ -1,8 +1,8 @@
 /**
- * The values that a key can hold, as Redis' commands see them, and the forms in which the store keeps them.
+ * Converts between Redis values (strings and collections) and their stored forms.
  *
- * Collections are distinguished by their content types (collection-codec.ts). A small collection is an ordinary value, read and
- * written whole. A large collection is stored as trees.
+ * Collections are distinguished by their content types (collection-codec.ts). A small collection is an ordinary value, read and written
+ * whole. A large collection is stored as one or more B+trees.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -26,24 +26,26 @@ interface StringValue {
 export type KeyValue = StringValue | Collection;
 export type ValueKind = KeyValue['kind'];
 
-/** A large collection as the store keeps it. */
+/** The stored form of a large collection. */
 export interface StoredTrees {
   readonly trees: readonly PageTree[];
   readonly contentType: string;
 }
 
-/** Whether a collection is empty, so that its key is deleted. Strings and streams may be empty and stay. */
+/**
+ * Whether the value is an empty collection, whose key must be deleted. Always false for strings and streams, which may exist while empty.
+ */
 export function isEmptyValue(value: KeyValue): boolean {
   return value.kind !== 'string' && value.kind !== 'stream' && value.size === 0;
 }
 
-/** Throws `VALUE_TOO_LARGE` for a collection over its limit. */
+/** Encodes a value as bytes. Throws `VALUE_TOO_LARGE` if a collection exceeds the size limit. */
 export function encodeValue(value: KeyValue): StoredValue {
   if (value.kind === 'string') return { value: value.bytes, contentType: value.contentType };
   return encodeCollection(value);
 }
 
-/** Bytes that are not a valid collection decode as a string, even under a collection's content type. */
+/** Decodes a stored value. Bytes that are not a valid collection decode as a string, even if they have a collection's content type. */
 export function decodeValue(stored: StoredValue): KeyValue {
   const { value: bytes, contentType } = stored;
   const collection = contentType === '' ? undefined : decodeCollection(stored);
@@ -51,14 +53,14 @@ export function decodeValue(stored: StoredValue): KeyValue {
 }
 
 /**
- * The stored form of a value. A collection of more than `treesFromBytes` becomes trees. Without that option,
- * throws `VALUE_TOO_LARGE` for a collection over its limit.
+ * Converts a value to its stored form. A collection larger than `treesFromBytes` is stored as B+trees. If `treesFromBytes` is omitted, a
+ * collection that exceeds the size limit causes `VALUE_TOO_LARGE`.
  */
 export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValue | LaterTrees {
   if (value.kind === 'string') return encodeValue(value);
-  // Nodes that run an older release would mistake a stream for a string.
+  // `treesFromBytes` is Infinity while some nodes may run an older release. Those nodes would mistake a stream for a string.
   if (value.kind === 'stream' && treesFromBytes === Infinity) throw tooEarly();
-  // Each element takes at least one byte, so a collection with more elements than `treesFromBytes` cannot fit.
+  // Each element takes at least one byte, so skip encoding if the element count alone exceeds `treesFromBytes`.
   if (!value.isLong && value.size <= treesFromBytes) {
     const stored = encodeCollection(value, treesFromBytes === Infinity ? undefined : Infinity);
     if (stored.value.length <= treesFromBytes) return stored;
@@ -67,8 +69,9 @@ export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValu
 }
 
 /**
- * A collection's trees, built on first use. Building them may require pages that are not loaded yet. The object is also the `Change` that
- * stores them. It is a class because an object literal with a getter would live in V8's old generation, and keep its request alive there.
+ * A collection's B+trees, built lazily because building them may need pages that are not loaded yet. The object also serves as the
+ * `put-trees` write that stores them. It is a class because V8 would allocate an object literal with a getter in the old generation, which
+ * would keep the request's data alive until a full garbage collection.
  */
 class LaterTrees implements StoredTrees {
   readonly kind = 'put-trees';
@@ -87,14 +90,14 @@ class LaterTrees implements StoredTrees {
   }
 }
 
-/** About how many bytes the store keeps of a value. */
+/** The approximate stored size of a value, in bytes. */
 export function storedBytesOf(value: KeyValue): number {
   const stored = storedOf(value, Number.MAX_VALUE);
   if ('value' in stored) return stored.value.length;
   return stored.trees.reduce((sum, { pages }) => sum + storedBytes(1 + pages), 0);
 }
 
-/** The kind of a value. */
+/** The Redis type of a stored value. */
 export function kindOf({
   value,
   contentType,
@@ -104,13 +107,13 @@ export function kindOf({
   return decodeCollection({ value, contentType })?.kind ?? 'string';
 }
 
-/** Decodes a value that is stored in either form. */
+/** Decodes a value that is stored either as bytes or as B+trees. */
 export function valueIn(held: StoredValue & { readonly trees?: StoredTrees['trees'] | undefined }): KeyValue {
   const { trees, contentType } = held;
   return trees === undefined ? decodeValue(held) : longValueOf({ trees, contentType });
 }
 
-/** A large collection, of which only the needed pages are read. */
+/** Opens a large collection. Its B+tree pages are read on demand. */
 export function longValueOf({ trees, contentType }: StoredTrees): KeyValue {
   const kind = kinds.get(contentType);
   if (kind === undefined) return { kind: 'string', bytes: new Uint8Array(0), contentType };
@@ -120,6 +123,6 @@ export function longValueOf({ trees, contentType }: StoredTrees): KeyValue {
 function tooEarly(): StoreError {
   return new StoreError(
     'NOT_SUPPORTED',
-    'streams need compatibility level 2, which the cluster reaches once all nodes run this release (mini-dynamo members)',
+    'streams need compatibility level 2, which the cluster reaches once all nodes run this release (check with mini-dynamo members)',
   );
 }

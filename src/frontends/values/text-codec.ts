@@ -19,7 +19,7 @@ export function textOf(bytes: Uint8Array): BinaryText {
   return textFrom(bytes, 0);
 }
 
-/** `textOf` from the byte at `start` on. */
+/** Like `textOf`, but starts at byte offset `start`. */
 export function textFrom({ buffer, byteOffset, length }: Uint8Array, start: number): BinaryText {
   return Buffer.from(buffer, byteOffset + start, length - start).toString('latin1');
 }
@@ -52,7 +52,7 @@ export class TextReader {
     return this.isSound && this.#at === this.#text.length;
   }
 
-  /** A count or length: never more than the bytes that follow. */
+  /** Reads a count or length. A value greater than the number of remaining bytes is invalid. */
   count(): number {
     const value = this.number();
     return this.#fits(value) ? value : 0;

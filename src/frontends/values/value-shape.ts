@@ -9,13 +9,13 @@ import { decodeValue, longValueOf, storedBytesOf } from './key-value.ts';
 export interface ValueShape {
   readonly type: 'hash' | 'set' | 'sorted_set' | 'list' | 'stream';
   readonly elements: number;
-  /** Bytes on each replica, roughly. */
+  /** The approximate size on each replica, in bytes. */
   readonly bytes: number;
 }
 
 /**
- * Undefined for a value that is not a collection. `pages` is needed for a large collection in a key group (keys that are stored together in
- * one record). A small hash is counted without the fields that have expired by `nowMs`.
+ * Returns the type and size of a collection, or undefined for any other value. Pass `pages` if the value is a large collection in a key
+ * group (keys that are stored together in one record). The size of a small hash excludes fields that have expired by `nowMs`.
  */
 export function shapeOf(
   { value, contentType, isTree }: Pick<Version, 'value' | 'contentType' | 'isTree'>,

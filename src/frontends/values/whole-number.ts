@@ -1,10 +1,13 @@
-/** Whole numbers of 64 bits in values: a `number` where that is exact, and a `bigint` beyond 2^53. */
+/** 64-bit integers in stored values. They are represented as `number` up to 2^53, and as `bigint` beyond that. */
 
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 
 export type WholeNumber = number | bigint;
 
-/** A whole number in the only notation that Redis accepts; undefined for anything else. */
+/**
+ * Parses a 64-bit decimal integer as strictly as Redis does: no plus sign, spaces or leading zeros. Returns undefined if the text is
+ * invalid.
+ */
 export function integerIn(bytes: Uint8Array | undefined): WholeNumber | undefined {
   const text = bytes === undefined || bytes.length > 20 ? '' : keyText(keyBytes(bytes));
   if (!/^(?:0|-?[1-9]\d*)$/.test(text)) return undefined;

@@ -1,14 +1,14 @@
 /**
  * The stack of a Lua thread, through which the host and a script exchange values.
  *
- * Lua strings are bytes; as JavaScript strings they have one character per byte (`latin1`). Indexes count from 1 at the bottom, or from -1
- * at the top (Lua 5.1 reference manual, chapter 3).
+ * Lua strings are byte arrays, represented in JavaScript with one character per byte (`latin1`). Indexes count from 1 at the bottom, or
+ * from -1 at the top (Lua 5.1 reference manual, chapter 3).
  */
 
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError } from '../reply.ts';
 
-/** The functions of Lua's C interface that are used here. A state is the address of a thread. */
+/** The functions of Lua's C API that this project uses. `state` is the address of a Lua thread (`lua_State`). */
 export interface LuaApi {
   readonly lua_gettop: (state: number) => number;
   readonly lua_settop: (state: number, top: number) => void;
@@ -44,7 +44,7 @@ export interface LuaApi {
   readonly luaL_loadbuffer: (state: number, start: number, length: number, name: number) => number;
 }
 
-/** A module of Lua with its memory. */
+/** The exports of Lua's WebAssembly module: the C API, the memory and the allocator. */
 interface LuaModuleWithMemory extends LuaApi {
   readonly memory: { readonly buffer: ArrayBuffer };
   readonly malloc: (bytes: number) => number;
@@ -59,9 +59,9 @@ export class LuaMemory {
   readonly api: LuaModuleWithMemory;
   /** A view of all of the module's memory. It is replaced when the memory grows. */
   bytes: Buffer;
-  /** The address at which Lua returns the length of a string. */
+  /** The address to which `lua_tolstring` writes the length of a string. */
   readonly #lengthAt: number;
-  /** Scratch space for strings that Lua copies at once. */
+  /** The address of a scratch buffer, for strings that Lua copies immediately. */
   readonly #scratchAt: number;
   /** Bytes copied out of Lua since the last host call began. */
   copiedBytes = 0;
@@ -85,7 +85,7 @@ export class LuaMemory {
     return result;
   }
 
-  /** A copy of the string at an index of a stack; undefined if the value is neither string nor number. */
+  /** Copies the string at a stack index. Returns undefined if the value is neither a string nor a number. */
   stringOf(state: number, index: number): Buffer | undefined {
     const start = this.api.lua_tolstring(state, index, this.#lengthAt);
     if (start === 0) return undefined;
@@ -95,16 +95,16 @@ export class LuaMemory {
     return copy;
   }
 
-  /**
-   * The string at an index as text, with a character for each byte; empty if the value is neither string nor
-   * number.
-   */
+  /** Decodes the string at a stack index as `latin1`. Returns '' if the value is neither a string nor a number. */
   textOf(state: number, index: number): string {
     const start = this.api.lua_tolstring(state, index, this.#lengthAt);
     return start === 0 ? '' : this.bytes.toString('latin1', start, start + this.#countCopy());
   }
 
-  /** Counts copied bytes against the memory limit, since a script can pass the same large string many times. */
+  /**
+   * Returns the length of the string being copied, and counts it against the memory limit, since a script can pass the same large string
+   * many times.
+   */
   #countCopy(): number {
     const length = this.bytes.readUInt32LE(this.#lengthAt);
     this.copiedBytes += length;
@@ -124,7 +124,7 @@ export type LuaType = 'nil' | 'boolean' | 'null' | 'number' | 'string' | 'table'
 
 const none = Buffer.alloc(0);
 const types: readonly LuaType[] = ['nil', 'boolean', 'null', 'number', 'string', 'table'];
-/** Pseudo-indexes, which don't refer to the stack. */
+/** Lua's pseudo-indexes, which address the globals table and upvalues instead of stack slots. */
 const globalsIndex = -10_002;
 const firstUpvalueIndex = globalsIndex - 1;
 
@@ -183,7 +183,7 @@ export class LuaStack {
     return this.#memory.stringOf(this.#state, index) ?? none;
   }
 
-  /** A string, or a number as Lua writes it; empty for anything else. */
+  /** The bytes of a string, or of a number in Lua's text format. Empty for any other type. */
   bytesAt(index: number): Buffer {
     return this.#read(index, () => this.stringAt(-1));
   }
@@ -242,23 +242,26 @@ export class LuaStack {
     this.#api.lua_pushvalue(this.#state, index);
   }
 
-  /** Pushes host function number `id`. `slot` is the table slot of the dispatcher for all host functions. */
+  /**
+   * Pushes the host function with this `id`. All host functions share one dispatcher, and `slot` is its index in the WebAssembly function
+   * table.
+   */
   pushHostFunction(slot: number, id: number): void {
     this.push(id);
     this.#api.lua_pushcclosure(this.#state, slot, 1);
   }
 
-  /** The number of the host's function that is running. */
+  /** The id of the running host function. */
   get hostFunctionId(): number {
     return this.#api.lua_tonumber(this.#state, firstUpvalueIndex);
   }
 
-  /** Replaces the key on top by its value in the table at `index`, without regard to a metatable. */
+  /** Replaces the key on top of the stack with its value in the table at `index`, bypassing metamethods. */
   get(index: number): void {
     this.#api.lua_rawget(this.#state, index);
   }
 
-  /** Pushes the item of a list. */
+  /** Pushes item `position` of the list at `index`. */
   getItem(index: number, position: number): void {
     this.#api.lua_rawgeti(this.#state, index, position);
   }
@@ -268,17 +271,20 @@ export class LuaStack {
     this.#api.lua_rawset(this.#state, index);
   }
 
-  /** Pops a value into the list at `index`. */
+  /** Pops a value, and stores it as item `position` of the list at `index`. */
   setItem(index: number, position: number): void {
     this.#api.lua_rawseti(this.#state, index, position);
   }
 
-  /** Replaces the key on top by the next key and its value. At the end, pops the key and returns false. */
+  /**
+   * Iterates over the table at `index`: replaces the key on top of the stack with the next key and its value. After the last key, pops the
+   * key and returns false.
+   */
   next(index: number): boolean {
     return this.#api.lua_next(this.#state, index) !== 0;
   }
 
-  /** The number of fields of the table on top, and its maximum key. `last` is infinite unless all keys are positive integers. */
+  /** Counts the fields of the table on top of the stack. `last` is the largest key, or Infinity unless all keys are positive integers. */
   countFields(): { readonly count: number; readonly last: number } {
     let count = 0;
     let last = 0;
@@ -317,12 +323,12 @@ export class LuaStack {
     return this.#api.lua_pcall(this.#state, count, results, handler);
   }
 
-  /** Moves the value on top to the stack of another thread. */
+  /** Moves the top value to the stack of another thread. */
   moveTo(thread: LuaStack): void {
     this.#api.lua_xmove(this.#state, thread.#state, 1);
   }
 
-  /** Raises the value on top as an error. */
+  /** Raises the top value as a Lua error. */
   raise(): never {
     return this.#api.lua_error(this.#state);
   }

@@ -1,5 +1,5 @@
 /**
- * `struct`, which scripts use to read and write binary records: http://www.inf.puc-rio.br/~roberto/struct/
+ * The Lua `struct` library, which packs and unpacks binary records: http://www.inf.puc-rio.br/~roberto/struct/
  *
  *   < >          little-endian (the default), big-endian
  *   !n           maximum alignment of n bytes; 8 without a number; 1 by default
@@ -7,7 +7,7 @@
  *   B H L T I4   unsigned integers
  *   f d          floats of 4 and 8 bytes
  *   s            a zero-terminated string
- *   c5           5 bytes; c0 packs a whole string, and unpacks as many bytes as the previous number says
+ *   c5           5 bytes; c0 packs a whole string, and when unpacking takes its length from the previous value
  *   x            a byte of padding
  */
 
@@ -38,10 +38,10 @@ const fixedSizes: Readonly<Record<string, number>> = {
 
 interface Field {
   readonly option: string;
-  /** 0 for formats without a size of their own. */
+  /** The size in bytes; 0 for the variable-length formats `s` and `c0`. */
   readonly size: number;
   readonly isLittle: boolean;
-  /** The padding before the field, if the previous one ends at this position. */
+  /** Returns the number of padding bytes before this field, given the offset at which the previous field ends. */
   readonly paddingAt: (position: number) => number;
 }
 
@@ -149,7 +149,7 @@ function sizeOf(option: string, number: number | undefined): number | undefined 
   throw new LuaError(`integral size ${size} is larger than limit of ${integerBytesMax}`);
 }
 
-/** Integers have 64 bits; wider fields are padded with zeros. */
+/** Encodes a number. Integers have 64 bits; wider fields are padded with zeros. */
 function packed(value: number, { option, size, isLittle }: Field): Buffer {
   const bytes = Buffer.alloc(size);
   if (option === 'f') bytes.writeFloatLE(value);

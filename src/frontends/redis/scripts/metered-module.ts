@@ -2,8 +2,8 @@
  * Instruments a WebAssembly module with loop metering, so that no loop in it can block the process.
  *
  * At the head of every loop the module decrements a counter, and calls one of its imports when the counter reaches zero. The import resets
- * the counter, or throws. All long-running work is in loops, including pattern matching and sorting, during which the Lua interpreter
- * itself checks no clock.
+ * the counter, or throws. This covers all long-running work, including pattern matching and sorting, which the Lua interpreter itself
+ * cannot interrupt.
  *
  * Functions, types and globals keep their indexes, since the counter is added after the last global. Layout of a module:
  * https://webassembly.github.io/spec/core/binary/modules.html
@@ -13,12 +13,12 @@ const sectionIds = { import: 2, global: 6, export: 7, code: 10 };
 const externalKinds = { function: 0, table: 1, memory: 2, global: 3 };
 const i32 = 0x7f;
 
-/** The export name of the counter. It starts at 1, so that the first loop calls the import at once. */
+/** The export name of the counter. It starts at 1, so the first loop iteration calls the import. */
 const iterationsLeftExport = 'iterationsLeft';
 
 /**
- * The module with a counter in its loops. `asks` names an imported function without parameters and with one
- * number as its result, which is ignored.
+ * Returns the module with its loops instrumented. `asks` names the import to call when the counter reaches zero. That function must take no
+ * parameters and return one number, which is ignored.
  */
 export function meteredModule(module: Uint8Array, asks: string): Uint8Array<ArrayBuffer> {
   const reader = new Reader(module, 8);
@@ -31,12 +31,12 @@ export function meteredModule(module: Uint8Array, asks: string): Uint8Array<Arra
   }
   const sectionOf = (id: number): Reader => {
     const section = sections.find((candidate) => candidate.id === id);
-    if (section === undefined) throw new Error(`the module has no section ${id}`);
+    if (section === undefined) throw new Error(`the WebAssembly module has no section with id ${id}`);
     return new Reader(module, section.start);
   };
   const imports = importsOf(sectionOf(sectionIds.import));
   const ask = imports.functions.indexOf(asks);
-  if (ask < 0) throw new Error(`the module does not import ${asks}`);
+  if (ask < 0) throw new Error(`the WebAssembly module does not import ${asks}`);
   const counter = imports.globals + sectionOf(sectionIds.global).unsigned();
   const check = [
     ...[0x23, ...unsigned(counter), 0x41, 1, 0x6b, 0x24, ...unsigned(counter)], // counter -= 1
@@ -84,7 +84,7 @@ function importsOf(reader: Reader): { readonly functions: readonly string[]; rea
   return { functions, globals };
 }
 
-/** A section that is a list, with one more entry at its end. */
+/** Returns the content of a section with `entry` appended to its list of entries. */
 function withEntry(section: Reader, end: number, entry: readonly number[]): Uint8Array {
   const count = section.unsigned();
   return Buffer.concat([
@@ -135,26 +135,25 @@ function loopsIn(code: Uint8Array): readonly number[] {
     } else if (instruction === 0x0e) {
       for (let labels = reader.unsigned() + 1; labels > 0; labels--) reader.unsigned();
     } else {
-      throw new Error(`unknown instruction 0x${instruction.toString(16)}`);
+      throw new Error(`unsupported WebAssembly instruction 0x${instruction.toString(16)}`);
     }
   }
 }
 
 /**
- * Matches a run of instructions that start no loop and have operands of a known length. The module has several hundred thousand such
- * instructions, and is scanned while the node starts. This regular expression is ten times as fast as a loop, which the JIT would not have
- * compiled yet.
+ * Matches a sequence of instructions other than `loop` and `br_table`. The module has several hundred thousand such instructions, and is
+ * scanned at node startup. This regular expression is ten times as fast as a JavaScript loop, which the JIT would not have compiled yet.
  */
 const plainInstructions = ((): RegExp => {
   // LEB128: seven bits per byte; the last byte has its high bit clear.
   const number = '[\\x80-\\xff]*[\\x00-\\x7f]';
   const instructions = [
-    '[\\x00\\x01\\x05\\x0b\\x0f\\x1a\\x1b\\x45-\\xc4]', // ends, returns, choices, arithmetic
-    `[\\x02\\x04\\x0c\\x0d\\x10\\x20-\\x26\\x3f-\\x42]${number}`, // blocks, branches, calls, variables, memory size, whole constants
-    `[\\x11\\x28-\\x3e]${number}${number}`, // calls through a table, reads and writes of memory
-    '\\x43[^]{4}', // constants with a fraction
+    '[\\x00\\x01\\x05\\x0b\\x0f\\x1a\\x1b\\x45-\\xc4]', // no operand: else, end, return, drop, select, arithmetic
+    `[\\x02\\x04\\x0c\\x0d\\x10\\x20-\\x26\\x3f-\\x42]${number}`, // blocks, branches, calls, variables, memory size, integer constants
+    `[\\x11\\x28-\\x3e]${number}${number}`, // indirect calls, loads and stores
+    '\\x43[^]{4}', // floating-point constants
     '\\x44[^]{8}',
-    '\\xfc(?:[\\x00-\\x07]|\\x0a[^]{2}|\\x0b[^])', // conversions that saturate; copying and filling memory
+    '\\xfc(?:[\\x00-\\x07]|\\x0a[^]{2}|\\x0b[^])', // saturating conversions, memory.copy, memory.fill
   ];
   return new RegExp(`(?:${instructions.join('|')})*`, 'y');
 })();
@@ -170,11 +169,11 @@ class Reader {
 
   byte(): number {
     const byte = this.bytes[this.at++];
-    if (byte === undefined) throw new Error('the module ends too early');
+    if (byte === undefined) throw new Error('the WebAssembly module is truncated');
     return byte;
   }
 
-  /** Reads an unsigned LEB128 number. Also skips signed numbers, whose values are not needed. */
+  /** Reads an unsigned LEB128 number. It can also be used to skip a signed number. */
   unsigned(): number {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {

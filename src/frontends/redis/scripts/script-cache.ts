@@ -1,5 +1,5 @@
 /**
- * An LRU cache of the scripts that this node has seen, by the SHA-1 of their text, for `EVALSHA`.
+ * An LRU cache of scripts for `EVALSHA`, keyed by the SHA-1 of their source.
  *
  * Every node has its own cache, and reads unknown scripts from the store (stored-scripts.ts). Clients that get `NOSCRIPT` send the whole
  * script again.
@@ -10,15 +10,15 @@ import { clientLimits } from '../../client-limits.ts';
 import { headerOf, type ScriptHeader } from './script-header.ts';
 
 export interface Script extends ScriptHeader {
-  /** In hexadecimal, lower case. */
+  /** The SHA-1 of the source, in lower-case hexadecimal. */
   readonly sha: string;
   readonly source: Buffer;
-  /** Set if the script calls a function of a library. `sha` then holds the function's name. */
+  /** Set if the script is a generated call of a library function (`FCALL`). `sha` then holds the function's name. */
   readonly kind?: 'function';
 }
 
 export class ScriptCache {
-  /** Least recently used first. */
+  /** The scripts by SHA-1, least recently used first. */
   readonly #scripts = new Map<string, Script>();
   #bytes = 0;
 

@@ -1,4 +1,4 @@
-/** The calls of scripts and functions, as clients send them. */
+/** Parses and runs client calls of Lua scripts (`EVAL`) and functions (`FCALL`). */
 
 import type { Words } from '../command-words.ts';
 import type { Bodies } from '../command.ts';
@@ -7,7 +7,7 @@ import type { Script } from './script-cache.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
 
-/** Splits the words after `numkeys` into keys and arguments. */
+/** Splits the arguments after `numkeys` into the script's `KEYS` and `ARGV`. */
 export function countedWords(words: Words, count: number): { readonly keys: Words; readonly args: Words } {
   if (count > words.length - 3) {
     throw new CommandError("ERR Number of keys can't be greater than number of args");
@@ -16,7 +16,7 @@ export function countedWords(words: Words, count: number): { readonly keys: Word
   return { keys: words.slice(3, 3 + count), args: words.slice(3 + count) };
 }
 
-/** Makes a call of a script. With `isReadOnly`, refuses a script that declares that it writes. */
+/** Builds a `ScriptCall`. With `isReadOnly`, rejects a script that has a shebang line without the `no-writes` flag. */
 export function callOfScript(
   script: Script,
   { keys, args, isReadOnly }: { readonly keys: Words; readonly args: Words; readonly isReadOnly: boolean },
@@ -27,9 +27,11 @@ export function callOfScript(
   return { script, keys, args, isReadOnly: isReadOnly || script.isReadOnly === true };
 }
 
-/** The handler of a command that runs scripts. `read` parses the words into a call, and throws `CommandError` if they are invalid. */
+/**
+ * Creates the handler of a command that runs scripts. `read` parses the command's arguments, and throws `CommandError` if they are invalid.
+ */
 export function runningScripts(runner: ScriptRunner, read: (words: Words) => ScriptCall): Bodies['script'] {
-  /** Consensus retries may run a call several times, and a kill must stop all of these runs. */
+  /** The call of each request. A consensus retry reuses the same object, so that a killed call also fails when it is retried. */
   const begun = new WeakMap<Words, ScriptCall>();
   return (cell, words) => {
     const call = begun.get(words) ?? read(words);

@@ -1,5 +1,6 @@
 /**
- * Scripting commands, such as `EVAL` and `SCRIPT`. A Lua script runs on the coordinator, and everything that it does is one atomic update.
+ * Scripting commands, such as `EVAL` and `SCRIPT`. A Lua script runs on the coordinator, and all of its changes are applied as one atomic
+ * update.
  */
 
 import type { Command } from '../command.ts';
@@ -73,7 +74,7 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
     defineCommand(
       `script ${scriptSyntax}`,
       'scripting stale 2.6.0 needs:script needs:admin=flush,kill',
-      'Manages the scripts for EVALSHA. LOAD stores a script for all nodes, and KILL stops the scripts that run on this node.',
+      'Manages the scripts for EVALSHA. LOAD stores a script for all nodes, and KILL stops the scripts running on this node.',
       {
         changesShared: (words) => /^(?:load|flush)$/.test(optionOf(words[1])),
         checkSubcommand: manage.check,
@@ -92,7 +93,7 @@ function managing(
       headerOf(source);
       runner.check({ source });
       const script = cache.add(source);
-      // Space for stored scripts is limited, so only users with write access may use it.
+      // Storage for scripts is limited, so store the script only if the user has write access.
       if (session.may('write')) await storeScript(session.server, script, () => cache.has(script.sha));
       return textReply(script.sha);
     },
@@ -118,7 +119,7 @@ function managing(
   });
 }
 
-/** Loads scripts that this node has not cached from the store. */
+/** Fetches scripts from the store, and adds them to this node's cache. */
 async function fetchScripts(session: Session, cache: ScriptCache, shas: readonly string[]): Promise<void> {
   for (const source of await findScripts(session.server, shas)) cache.add(source);
 }

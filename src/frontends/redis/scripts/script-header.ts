@@ -8,18 +8,18 @@ export interface ScriptHeader {
   readonly isReadOnly: boolean | undefined;
 }
 
-/** Only `no-writes` has an effect. The other flags allow things that scripts may always do here. */
+/** The accepted flags. Only `no-writes` has an effect: the others permit things that this server always permits. */
 const flags: ReadonlySet<string> = new Set([
   'no-writes',
   'allow-oom',
   'allow-stale',
   'no-cluster',
   'allow-cross-slot-keys',
-  // A flag of Upstash: only the keys of the script are locked.
+  // An Upstash extension, which locks only the script's keys.
   'allow-key-locking',
 ]);
 
-/** Throws `CommandError` for an unknown engine, option or flag. */
+/** Parses a script's shebang line. Throws `CommandError` for an unknown engine, option or flag. */
 export function headerOf(source: Buffer): ScriptHeader {
   if (source.toString('latin1', 0, 2) !== '#!') return { isReadOnly: undefined };
   const lineEnd = source.indexOf('\n');
@@ -36,7 +36,7 @@ export function headerOf(source: Buffer): ScriptHeader {
   return { isReadOnly: given.includes('no-writes') };
 }
 
-/** An error about a script or library, whose text may quote any bytes of it. */
+/** Creates an error about a script or library. The message is encoded as `latin1`, since it may quote arbitrary bytes of the source. */
 export function refusal(text: string): CommandError {
   return new CommandError(`ERR ${text}`, 'latin1');
 }

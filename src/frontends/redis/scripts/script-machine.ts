@@ -1,6 +1,6 @@
 /**
  * A Lua VM with the libraries of Redis, which runs one script at a time. `redis.call` works on in-memory copies of the keys (cells, see
- * `KeyCell`), as the commands of a transaction do. The store writes the changes afterwards.
+ * `KeyCell`), as the commands of a transaction do. The changes are written to the store afterwards.
  */
 
 import { createHash } from 'node:crypto';
@@ -25,7 +25,7 @@ export interface ScriptCall {
   /** The declared keys. A script may also use other keys. */
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
-  /** Whether commands that write are refused. */
+  /** Whether write commands are rejected. */
   readonly isReadOnly: boolean;
 }
 
@@ -40,13 +40,13 @@ export interface LoadableScript {
 /** The fields of a script that the compiler needs. */
 export type ScriptText = Pick<Script, 'source' | 'kind'>;
 
-/** The command of a call. Throws `CommandError` for an unknown one. */
+/** Looks up the command for a list of arguments. Throws `CommandError` if the command is unknown. */
 export type FindCommand = (words: readonly Buffer[]) => Command;
 
-/** Lua's codes for a thread that yields, and for a call that ran out of memory. */
+/** Lua's status codes `LUA_YIELD` and `LUA_ERRMEM`. */
 const yields = 1;
 const outOfMemoryCode = 4;
-/** The stack indexes of the prelude's results, and of the thread for scripts. */
+/** Indexes on the main stack: the four values returned by the Lua setup code (`prelude`), then the thread that runs scripts. */
 const complete = 1;
 const randomSeed = 2;
 const globals = 3;
@@ -85,7 +85,7 @@ export class ScriptMachine {
     });
   }
 
-  /** A memory snapshot with the script loaded but not started. Undefined if it is too large to keep. */
+  /** Takes a memory snapshot with the script loaded but not started. Returns undefined if the snapshot would be too large. */
   keep(compiled: Buffer): KeptMemory | undefined {
     return ending(() => this.lua.keep(() => this.#load(compiled)));
   }
@@ -173,7 +173,7 @@ export class ScriptMachine {
     return raises && reply.kind === 'error' ? stack.raise() : 1;
   }
 
-  /** Finds a command, with the shorter errors that a script gets. */
+  /** Looks up a command. Lookup errors are reworded to match Redis' errors for scripts. */
   #commandIn(words: readonly Buffer[]): Command {
     try {
       const command = this.#commandOf(words);
@@ -190,9 +190,10 @@ export class ScriptMachine {
     }
   }
 
-  /** Runs a command on the cell. Throws `CommandError` for a refusal. */
+  /** Runs a command for the current script. Throws `CommandError` if the command is rejected. */
   #replyTo(words: readonly Buffer[]): Reply {
-    if (this.#running === undefined) throw new Error('no script is running');
+    if (this.#running === undefined)
+      throw new Error('expected a running script when Lua calls a Redis command');
     const { call, cell } = this.#running;
     const command = this.#commandIn(words);
     // Publishing counts as a write.
@@ -204,7 +205,7 @@ export class ScriptMachine {
     const { anywhere, onKey, event, keyAt } = command;
     if (anywhere !== undefined) return anywhere(cell, words);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
-    // A shortcut for single-key commands, of which a script may run dozens.
+    // Fast path for single-key commands, since a script may run dozens of them.
     const onlyKey = keyAt === undefined ? undefined : words[keyAt];
     const first = onlyKey === undefined ? cell.firstOf(keysOf(command, words)) : cell.beside(onlyKey);
     return first.during(event, onKey, words);
@@ -217,7 +218,7 @@ function ending<Result>(use: () => Result): Result {
     return use();
   } catch (error) {
     if (error instanceof LuaError) throw new CommandError(`ERR ${error.message}`);
-    // The engine's stack has overflowed: calls or tables are nested too deeply.
+    // The JavaScript stack has overflowed, because calls or tables are nested too deeply.
     if (error instanceof RangeError) {
       throw new CommandError('ERR the script nests too deeply, and has changed nothing');
     }
@@ -231,13 +232,13 @@ function loadScript(stack: LuaStack, { source, kind }: ScriptText): void {
   if (source[0] === bytecodeMark)
     throw new CommandError(`ERR Error compiling ${what}: bytecode is not allowed`);
   const hasHeader = source.toString('latin1', 0, 2) === '#!';
-  // The header becomes a comment, so that the other lines keep their numbers.
+  // Turn the shebang line into a comment, to preserve line numbers.
   const text = hasHeader ? Buffer.concat([Buffer.from('--'), source.subarray(2)]) : source;
   if (stack.load(text, kind === undefined ? '@user_script' : '@user_function') === 0) return;
   throw new CommandError(`ERR Error compiling ${what}: ${stack.textAt(-1)}`, 'latin1');
 }
 
-/** Pops the arguments of `redis.call` as the words of a command. */
+/** Pops the arguments of `redis.call`: the command's name and its arguments. */
 function wordsOn(stack: LuaStack): Buffer[] {
   const { top } = stack;
   if (top === 0) throw new CommandError('ERR Please specify at least one argument for this redis lib call');
@@ -252,7 +253,7 @@ function wordsOn(stack: LuaStack): Buffer[] {
   return words;
 }
 
-/** The reply for the error on top of the stack, with the source position that the prelude has added. */
+/** Converts the error on top of the stack to a reply, including the source position that the Lua error handler added. */
 function failureOn(stack: LuaStack, sha: string): Reply {
   if (stack.typeAt(-1) !== 'table') return errorReply(`ERR Error running script ${sha}, ${stack.textAt(-1)}`);
   const [text, source, line] = ['err', 'source', 'line'].map((name) => {

@@ -1,8 +1,8 @@
 /**
  * Runs scripts in a pool of Lua VMs. A script works on in-memory copies of its keys (`KeyCell`).
  *
- * A script that fails keeps its changes so far, as in Redis. A script that is stopped at its time or memory limit changes nothing. While a
- * long script is paused, other scripts run in other VMs.
+ * If a script raises an error, its earlier writes are kept, as in Redis. A script that is stopped at its time or memory limit changes
+ * nothing. While a long-running script is paused, other scripts run in other VMs.
  */
 
 import type { Parts } from '../../../core/parts.ts';
@@ -20,13 +20,13 @@ import {
   type ScriptText,
 } from './script-machine.ts';
 
-/** The number of idle VMs that are kept; each takes about 16 MiB. */
+/** The maximum number of idle VMs in the pool. Each uses about 16 MiB. */
 const idleMax = 2;
 
-/** A run that has not finished. */
+/** A script execution in progress. */
 export interface RunningScript {
   readonly call: ScriptCall;
-  /** On the monotonic clock. */
+  /** The start time, on the monotonic clock. */
   readonly beganMs: number;
 }
 
@@ -34,9 +34,9 @@ export class ScriptRunner {
   readonly #commandOf: FindCommand;
   /** VMs that are not in use. */
   readonly idle: ScriptMachine[] = [];
-  /** Scripts that have run, as bytecode. */
+  /** The bytecode of each script that has run. */
   readonly #compiled = new WeakMap<Script, Buffer>();
-  /** For each loaded script, its memory snapshot and the number of its last run; the least recently run comes first. */
+  /** The memory snapshots of scripts, least recently run first. `run` is the sequence number of the script's last run. */
   readonly #loaded = new Map<Script, { readonly memory: KeptMemory; readonly run: number }>();
   #runs = 0;
   readonly #running = new Set<RunningScript>();
@@ -47,7 +47,7 @@ export class ScriptRunner {
     this.#commandOf = commandOf;
   }
 
-  /** Creates a VM if none is idle. The first VM takes a few hundred milliseconds, so call this before a Paxos round starts. */
+  /** Creates a VM if none is idle. Creating the first VM takes a few hundred milliseconds, so call this before a Paxos round starts. */
   prepare(): void {
     if (this.idle.length === 0) this.idle.push(new ScriptMachine(this.#commandOf));
   }
@@ -77,7 +77,7 @@ export class ScriptRunner {
         yield;
       }
     } catch (error) {
-      // A script that does not compile has changed nothing, so its transaction continues.
+      // A compile error does not abort the enclosing transaction, since the script has not changed anything.
       throw error instanceof CommandError && script !== undefined ? new StoppedOperation(error) : error;
     } finally {
       this.#running.delete(running);
@@ -85,7 +85,7 @@ export class ScriptRunner {
     }
   }
 
-  /** The scripts, or the functions, that are currently paused; the oldest comes first. */
+  /** The running scripts or functions, depending on `kind`, oldest first. */
   running(kind: Script['kind']): readonly RunningScript[] {
     return [...this.#running].filter(({ call }) => call.script.kind === kind);
   }
@@ -98,7 +98,8 @@ export class ScriptRunner {
   }
 
   /**
-   * Loading the bytecode takes several times as long as the rest of a short run. So a script that runs repeatedly gets a memory snapshot.
+   * Returns the script in loadable form. A script that runs repeatedly gets a memory snapshot, because loading its bytecode takes several
+   * times as long as running a short script.
    */
   #contentOf(script: Script, machine: ScriptMachine): LoadableScript {
     const run = this.#runs++;

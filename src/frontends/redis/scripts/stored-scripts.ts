@@ -1,9 +1,10 @@
 /**
- * Stores the scripts of `SCRIPT LOAD` for all nodes, including nodes that restart, join, or get the client's requests later.
+ * Stores the scripts of `SCRIPT LOAD` for all nodes, so that `EVALSHA` also works after a restart, on a new node, or after the client
+ * switches nodes.
  *
- * Programs such as Bee-Queue load their scripts once, and from then on send only the SHA-1. So the scripts are fields of one hash, which is
- * replicated like any other key. The number of scripts is limited, so that they cannot fill the disk: at the limit, a new script replaces a
- * random stored script.
+ * Programs such as Bee-Queue load their scripts once, and from then on send only the SHA-1. The scripts are stored as fields of one hash,
+ * which is replicated like any other key. The number of scripts is limited, so that they cannot fill the disk: at the limit, a new script
+ * replaces a random stored script.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -19,11 +20,12 @@ import { replyOfThrown } from '../store-replies.ts';
 import type { Script } from './script-cache.ts';
 import { inFirstDatabase } from '../databases.ts';
 
-/** The hash with the text of each script by its SHA-1. */
+/** The key of the hash that maps each script's SHA-1 to its source. */
 const storedScriptsKey = Buffer.concat([keptPrefix, Buffer.from('scripts')]);
 
 /**
- * Stores a script for all nodes. Resolves after the first attempt. Without a quorum, retries in the background for as long as `isWanted`.
+ * Stores a script for all nodes. Resolves after the first attempt. If no quorum is available, retries in the background while `isWanted`
+ * returns true.
  */
 export async function storeScript(
   server: ServerView,
@@ -46,8 +48,8 @@ export async function storeScript(
 }
 
 /**
- * The texts of the stored scripts among `shas`. Empty if the read fails: a client that has the text sends it
- * again.
+ * Reads the source of each stored script in `shas`. Returns an empty list if the read fails; the client then gets `NOSCRIPT` and can resend
+ * the script.
  */
 export async function findScripts(server: ServerView, shas: readonly string[]): Promise<readonly Buffer[]> {
   const found = await onScripts(server, 'look', (cell) => {

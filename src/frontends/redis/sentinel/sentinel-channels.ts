@@ -6,7 +6,10 @@
 
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
 
-/** Clients subscribe to several at once, and fail if one is refused. The last three are patterns of node-redis. */
+/**
+ * The channel names. Clients subscribe to several in one command, and fail if any is rejected. The last three are patterns that node-redis
+ * uses.
+ */
 export const sentinelChannels: readonly string[] = [
   ...['+switch-master', '+sdown', '-sdown', '+odown', '-odown', '+slave', '+sentinel'],
   ...['+slave-reconf-done', '+replica-reconf-done', 'switch-master', '[-+]sdown', '[-+]odown'],

@@ -1,6 +1,6 @@
 /**
  * `SENTINEL`: the queries by which clients find a master. The cluster picks one healthy node (the "named node") and presents it as a master
- * without replicas. Every node acts as a sentinel. Reply fields are strings, in the same order as in Redis, since Predis reads them by
+ * that has no replicas. Every node acts as a sentinel. Reply fields are strings, in the same order as in Redis, since Predis reads them by
  * position.
  */
 
@@ -30,9 +30,12 @@ function masters(session: Session): Reply {
 
 function master(session: Session, words: Words): Reply {
   const named = ask(session, words);
-  // Reply with an error, so that clients ask the next sentinel. Given an entry with `s_down`, node-redis would ask this sentinel again.
+  // Reply with an error, so that clients try the next sentinel. If the reply were a master flagged `s_down`, node-redis would query this
+  // sentinel again.
   if (named === undefined)
-    throw new CommandError('MASTERDOWN this node knows no node with a quorum; ask another');
+    throw new CommandError(
+      'MASTERDOWN this sentinel cannot find a node that has a quorum; try another sentinel',
+    );
   return masterEntry(session, named, { kind: 'bulk', value: words[2] ?? Buffer.alloc(0) });
 }
 
@@ -56,7 +59,7 @@ function sentinels(session: Session, words: Words): Reply {
   );
 }
 
-/** Always empty, so clients that read from replicas use the master. */
+/** Returns an empty list, so clients configured to read from replicas fall back to the master. */
 function replicas(session: Session, words: Words): Reply {
   ask(session, words);
   return arrayReply([]);

@@ -2,8 +2,9 @@
  * Makes this node act as a Redis Sentinel. The cluster picks one healthy node to present as the master (the "named node", see
  * `replica/naming`). This class tells clients which node that is, and announces a failover when it changes.
  *
- * Events go to this node's own subscribers, and contain the node addresses as each subscriber can reach them. Many clients subscribe to
- * nothing, and ask again only after a disconnect. So a node that can't serve closes its connections, as Sentinel does with a former master.
+ * Events go only to this node's subscribers, with node addresses translated so that each subscriber can reach them. Many clients do not
+ * subscribe, and look up the master again only after a disconnect. So a node that can't serve requests closes its client connections, as
+ * Sentinel does with a former master.
  */
 
 import { matchesGlob } from '../../../core/glob.ts';
@@ -26,14 +27,14 @@ interface Server {
   readonly sessions: ReadonlySet<Client>;
 }
 
-/** Clients may send master names before they authenticate, so the number and length of the names kept for events are limited. */
+/** The maximum number of master names remembered for failover events. It is limited because unauthenticated clients can send any name. */
 const askedNamesMax = 32;
-/** A name with a space could forge the addresses in an event. */
+/** The names that may appear in events. A name that contains a space could forge an event's addresses. */
 const safeName = /^[!-~]{1,128}$/;
 
 export class Sentinel {
   readonly #server: Server;
-  /** The master names that clients have asked for, the latest last. */
+  /** The master names that clients have queried, oldest first. */
   readonly #askedNames = new Set<string>();
   readonly #askers = new WeakSet<Client>();
   /** The node that was last presented as the master, and whether it still is. */
@@ -52,7 +53,7 @@ export class Sentinel {
     return [...new Set(['mymaster', this.#server.node.naming.clusterName])];
   }
 
-  /** The node that is presented as the master, whichever master name the client asks for; undefined if there is none. */
+  /** Returns the node that is presented as the master, or undefined if there is none. Every master name maps to the same node. */
   ask(client: Client, name?: string): ClusterMember | undefined {
     this.#askers.add(client);
     if (name !== undefined && safeName.test(name)) {

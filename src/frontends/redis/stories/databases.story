@@ -87,7 +87,7 @@ EVAL "return {KEYS[1], redis.call('GET', KEYS[1])}" 1 a
     +OK
 > MULTI | SELECT 2 | EXEC
     +OK
-    -ERR a transaction works in one database; send SELECT before MULTI
+    -ERR cannot switch databases inside a transaction; send SELECT before MULTI
     -EXECABORT Transaction discarded because of previous errors.
 WATCH a
     +OK

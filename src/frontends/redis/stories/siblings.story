@@ -66,10 +66,10 @@ SCAN 0 TYPE string
 EVAL "return redis.call('SET', KEYS[1], 1)" 1 cart/1
     -ERR this key keeps siblings
 > WATCH cart/1 | MULTI | SET cart/1 a | EXEC | GET cart/1
-    -ERR this key keeps siblings, so it cannot be watched
+    -ERR cannot WATCH a key that is configured to keep siblings (concurrent versions)
     +OK
     +QUEUED
-    -ERR this key keeps siblings, so it cannot be watched
+    -ERR cannot WATCH a key that is configured to keep siblings (concurrent versions)
     $-1
 
 # Reads and plain writes are allowed in a transaction, but run one by one.

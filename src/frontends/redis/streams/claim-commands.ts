@@ -43,7 +43,7 @@ export const claimCommands: readonly Command[] = [
   defineCommand(
     'xpending key group [[IDLE min-idle-time] start end count [consumer]]',
     'stream readonly 5.0.0 nondeterministic_output',
-    'Summarizes the pending entries of a consumer group. With a range, lists each with its consumer, idle time and delivery count.',
+    'Summarizes the pending entries of a consumer group. With a range, lists each entry with its consumer, idle time and delivery count.',
     tellPending,
   ),
   defineCommand(
@@ -55,12 +55,12 @@ export const claimCommands: readonly Command[] = [
   defineCommand(
     'xautoclaim key group consumer min-idle-time start [COUNT count] [JUSTID]',
     'stream write fast 6.2.0 nondeterministic_output',
-    'Like XCLAIM, for the next pending entries from a start id. Also returns the next cursor.',
+    'Like XCLAIM, but scans the pending entries from a start id. Also returns the next cursor.',
     { event: '', onKey: claimNext },
   ),
 ];
 
-/** A consumer group of the key's stream; undefined if the stream or the group is missing. */
+/** Looks up a consumer group of the stream in `cell`. Returns undefined if the stream or the group does not exist. */
 export function groupIn(cell: KeyCell, name: Buffer | undefined): GroupOnKey | undefined {
   const stream = cell.as('stream');
   const group = stream?.group(textOf(name));
@@ -164,7 +164,7 @@ function claim(cell: KeyCell, words: Words): Reply {
   return arrayReply(claimed);
 }
 
-/** The entries for the reply to a claim, as many as fit into one reply. */
+/** The entries to return from `XCLAIM` or `XAUTOCLAIM`, truncated to the maximum reply size. */
 function claimedOf(
   stream: Stream,
   ids: readonly StreamId[],
@@ -203,13 +203,13 @@ function claimOptionsOf(words: Words, nowMs: number): ClaimOptions {
       );
     }
   }
-  // A client may compute the time from a clock that is ahead.
+  // Clamp the time, since the client's clock may be ahead.
   if (deliveredMs < 0 || deliveredMs > nowMs) deliveredMs = nowMs;
   if (deliveries !== undefined && deliveries < 0) deliveries = undefined;
   return { deliveredMs, deliveries, isForced, onlyIds, lastId };
 }
 
-/** Assigns entries to one consumer, which is created with the first entry. */
+/** Assigns entries to one consumer. If the consumer does not exist, it is created when the first entry is assigned. */
 class Claimer {
   hasChanged = false;
   readonly #on: GroupOnKey;
@@ -286,7 +286,7 @@ function claimNext(cell: KeyCell, words: Words): Reply {
   ]);
 }
 
-/** Iterates over the pending entries from an id on. The caller may drop entries during the iteration. */
+/** Iterates over the pending entries, beginning at `start`. The caller may remove entries during the iteration. */
 function* pendingFrom(
   { stream, group }: GroupOnKey,
   start: StreamId,

@@ -27,7 +27,7 @@ export interface NewDeliveries {
   readonly before: GroupPosition;
 }
 
-/** A deleted entry has no fields. */
+/** A delivered entry. `fields` is absent if the entry has been deleted from the stream. */
 export type Delivered = Pick<StreamEntry, 'id'> & Partial<StreamEntry>;
 
 /** Finds or creates a consumer, and records the time of its request. */
@@ -36,12 +36,12 @@ export function seeConsumer({ cell, group }: GroupOnKey, name: BinaryText): Cons
   return group.see(name, cell.nowMs);
 }
 
-/** Whether the group has entries to read. */
+/** Whether the stream has entries that have not been delivered to the group. */
 export function hasNews(stream: Stream, { position }: ConsumerGroup): boolean {
   return stream.topId > position.lastId;
 }
 
-/** Delivers the next entries to a consumer. They are pending until it acknowledges them, unless it uses `NOACK`. */
+/** Delivers the next entries to a consumer. They stay pending until acknowledged, unless `isPending` is false (`NOACK`). */
 export function deliverNew(
   on: GroupOnKey,
   name: BinaryText,
@@ -110,7 +110,7 @@ export function entriesOf(stream: Stream, ids: readonly StreamId[], bytesMax: nu
   return stream.getEach(ids, bytesMax).map((entry, index) => entry ?? { id: ids[index] ?? leastId });
 }
 
-/** The names of the consumers of pending entries, by their numbers. */
+/** Maps consumer numbers to names, for the consumers that own these pending entries. */
 export function consumerNames(
   group: ConsumerGroup,
   pending: readonly PendingEntry[],

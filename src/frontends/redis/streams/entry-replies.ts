@@ -1,4 +1,4 @@
-/** Entries and ids of streams as replies. */
+/** Converts stream entries and ids to replies. */
 
 import { textOfId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { StreamEntry } from '../../values/streams/stream.ts';

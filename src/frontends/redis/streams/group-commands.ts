@@ -137,7 +137,7 @@ function tellOf(cell: KeyCell, words: Words): Reply {
       name: elementReply(name),
       pending: integerReply(group.pendingCount(number)),
       idle: integerReply(Math.max(0, cell.nowMs - seenMs)),
-      // Only requests that read or claim entries are recorded, so `idle` and `inactive` of Redis 7.2 are equal.
+      // Redis 7.2 distinguishes `idle` from `inactive`. Here they are equal, because each consumer has only one timestamp.
       inactive: integerReply(Math.max(0, cell.nowMs - seenMs)),
     }),
   );
@@ -163,7 +163,7 @@ function tellOfStream(stream: Stream, words: Words): Reply {
   const pages = stream.trees.reduce((sum, tree) => sum + 1 + tree.pages, 0);
   const about = {
     length: integerReply(stream.size),
-    // Tools display these fields. This store has no radix tree, so it reports the number of the stream's B+tree pages.
+    // Redis tools display these fields. This store has no radix tree, so it reports the stream's B+tree page count instead.
     'radix-tree-keys': integerReply(pages),
     'radix-tree-nodes': integerReply(pages),
     'last-generated-id': idReply(lastId),
@@ -182,7 +182,7 @@ function tellOfStream(stream: Stream, words: Words): Reply {
   });
 }
 
-/** How many items of each list `FULL` shows by default. */
+/** The default number of items per list in `XINFO STREAM FULL`. */
 const entriesShown = 10;
 
 function fullReply(stream: Stream, about: Readonly<Record<string, Reply>>, count: number): Reply {
@@ -211,7 +211,9 @@ function fullReply(stream: Stream, about: Readonly<Record<string, Reply>>, count
   return mapReply({ ...about, entries, groups });
 }
 
-/** The first pending entries of a consumer group, or of one consumer. In the latter case the consumer's name is omitted. */
+/**
+ * The first `count` pending entries of a consumer group. If `consumer` is given, lists only that consumer's entries, and omits its name.
+ */
 function pendingReply(group: ConsumerGroup, count: number, consumer?: number): Reply {
   const { start, end } = group.pendingBetween(leastId, undefined, consumer);
   const pending = group.pending({ start, end: Math.min(end, start + count) });

@@ -3,21 +3,21 @@
 import { greatestId, idAfter, idIn, leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import { CommandError } from '../reply.ts';
 
-/** The id of a single entry. */
+/** Parses the id of a single entry. */
 export function idOfWord(word: Buffer | undefined): StreamId {
   const id = word && idIn(word.toString('latin1'));
   if (id === undefined) throw invalidId();
   return id;
 }
 
-/** An id, or `-` and `+` for the minimum and maximum id. */
+/** Parses an id. Also accepts `-` and `+` for the minimum and maximum id. */
 export function idOrEndOf(word: Buffer | undefined): StreamId {
   const { id, isOpen } = endOfInterval(word, 'least');
   if (isOpen) throw invalidId();
   return id;
 }
 
-/** The first and last id of an interval. A leading `(` makes a bound exclusive. */
+/** Parses an interval into its first and last id, both inclusive. A leading `(` in an argument makes that bound exclusive. */
 export function idsBetween(
   first: Buffer | undefined,
   last: Buffer | undefined,

@@ -18,7 +18,7 @@ export const readingCommands: readonly Command[] = [
   defineCommand(
     'xread [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     'stream readonly 5.0.0 blocking',
-    'Returns the entries of each stream after an id: only new entries for `$`, the last entry for `+`. With BLOCK, waits for entries.',
+    'Returns the entries after the given id in each stream. Use `$` for new entries only, or `+` for the last entry. With BLOCK, waits for entries.',
     { arity: -4, keys: streamKeys, wants: read },
   ),
   defineCommand(
@@ -45,7 +45,7 @@ function join(replies: readonly Reply[]): Reply {
 
 function read(words: Words): Want {
   const { keys, ids, count, bytesMax, timeoutMs } = readingOf(words);
-  /** The start id is resolved at the first read, and then stays fixed. */
+  /** The start id for each stream. It is resolved on the first read, so that `$` and `+` keep their meaning while the client is blocked. */
   const starts: (StreamId | undefined)[] = [];
   const take: Want['take'] = (cell, at) => {
     const first = idAfter((starts[at] ??= orEndWait(() => startOn(cell, ids[at]))));
@@ -110,7 +110,7 @@ function groupAfterWait(cell: KeyCell, group: Buffer): GroupOnKey {
   return on;
 }
 
-/** The id after which a consumer reads. `greatestId` stands for `>`: the entries that no consumer has read yet. */
+/** Parses the id after which `XREADGROUP` reads. Returns `greatestId` for `>`, which requests the entries that no consumer has read yet. */
 function afterOf(word: Buffer | undefined): StreamId {
   const text = textOf(word);
   if (text === '$' || text === '+') {

@@ -9,7 +9,7 @@ import { integerIn } from '../../values/whole-number.ts';
 
 const { streamEntriesAtOnce, streamEntriesMax, streamReadBytesMax } = clientLimits;
 
-/** The limits on a read from one stream. At least one entry is always allowed. */
+/** The limits on a read from one stream. The first entry is returned even if it exceeds `bytesMax`. */
 export interface ReadRoom {
   readonly count: number;
   readonly bytesMax: number;
@@ -17,16 +17,16 @@ export interface ReadRoom {
 
 export interface Reading extends ReadRoom {
   readonly keys: Words;
-  /** For each stream, the unparsed id after which it is read. */
+  /** The start id (exclusive) for each stream, not yet parsed. */
   readonly ids: Words;
-  /** Undefined for a call that does not block; 0 means forever. */
+  /** The `BLOCK` timeout: 0 blocks forever, and undefined does not block. */
   readonly timeoutMs: number | undefined;
 }
 
 export interface GroupReading extends Reading {
   readonly group: Buffer;
   readonly consumer: Buffer;
-  /** False with `NOACK`. */
+  /** Whether delivered entries stay pending until acknowledged. False with `NOACK`. */
   readonly isPending: boolean;
 }
 
@@ -42,8 +42,8 @@ export const streamKeys: CommandKeys = {
 };
 
 /**
- * The position of the keyword `STREAMS`; the last position if it is missing. Option values are skipped, since a consumer group may itself
- * be named "streams".
+ * The index of the `STREAMS` keyword, or of the last argument if the keyword is missing. Option values are skipped, since a consumer group
+ * may itself be named "streams".
  */
 function streamsAt(words: Words): number {
   for (let index = 1; index < words.length; index++) {

@@ -26,7 +26,7 @@ test('a large stream gives the same replies as a small one', () => {
 test('no stream is written while a member could not read it', () => {
   const keys = new CommandKeys(commandsOnStreams);
   const refusal =
-    '-ERR streams need compatibility level 2, which the cluster reaches once all nodes run this release (mini-dynamo members)';
+    '-ERR streams need compatibility level 2, which the cluster reaches once all nodes run this release (check with mini-dynamo members)';
   keys.play([
     ['XADD k * a b', refusal],
     ['XGROUP CREATE k g $ MKSTREAM', refusal],

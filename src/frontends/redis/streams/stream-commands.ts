@@ -36,7 +36,7 @@ export const streamCommands: readonly Command[] = [
   defineCommand(
     'xrange key start end [COUNT count]',
     'stream readonly 5.0.0',
-    'Returns the entries between two ids. `-` and `+` are the ends of the stream, and `(` makes a bound exclusive.',
+    'Returns the entries between two ids. `-` and `+` are the minimum and maximum id, and `(` makes a bound exclusive.',
     (cell, words) => range(cell, words, 'forward'),
   ),
   defineCommand(
@@ -60,7 +60,7 @@ export const streamCommands: readonly Command[] = [
   defineCommand(
     'xdelex key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]',
     'stream write fast 8.2.0',
-    'Deletes entries. Returns per entry: 1 if deleted, -1 if missing, 2 if ACKED keeps it for a consumer group.',
+    'Deletes entries. For each id, returns 1 if deleted, -1 if not found, or 2 if ACKED is given and a consumer group has not acknowledged the entry.',
     {
       event: 'xdel',
       onKey: (cell, words) => {
@@ -81,7 +81,7 @@ export const streamCommands: readonly Command[] = [
   defineCommand(
     'xtrim key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]',
     'stream write 5.0.0 nondeterministic_output',
-    'Trims the oldest entries, to a length or an id. Returns the number removed. With `~`, removes entries only in batches.',
+    'Trims a stream to a maximum length or a minimum id. Returns the number of entries removed. With `~`, removes entries only in batches.',
     (cell, words) => {
       const { trim } = trimOf(words, 'xtrim');
       const stream = cell.as('stream');
@@ -93,7 +93,7 @@ export const streamCommands: readonly Command[] = [
   defineCommand(
     'xsetid key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
     'stream write fast 5.0.0 denyoom',
-    'Sets the last id of a stream, which the ids of new entries must exceed.',
+    'Sets the last id of a stream. New entries must have greater ids.',
     setId,
   ),
 ];
@@ -127,11 +127,11 @@ function add(cell: KeyCell, words: Words): Reply {
   return idReply(id);
 }
 
-/** Parses the id argument of `XADD` into a function from the stream's last id to the new id. */
+/** Parses the id argument of `XADD`. Returns a function that computes the new id from the stream's last id. */
 function newIdOf(word: Buffer | undefined, nowMs: number): (last: StreamId) => StreamId | undefined {
   const text = word?.toString('latin1') ?? '';
   if (text === '*') return (last) => newId(last, nowMs);
-  // With `1526919030474-*`, only the sequence number is generated.
+  // With an id such as `1526919030474-*`, only the sequence number is generated.
   const start = /^\+?\d+-\*$/.test(text) ? idIn(text.slice(0, -2)) : undefined;
   if (start !== undefined) {
     const ms = millisecondsOf(start);
@@ -145,7 +145,7 @@ function newIdOf(word: Buffer | undefined, nowMs: number): (last: StreamId) => S
   return () => id;
 }
 
-/** Parses the options of `XDELEX` and `XACKDEL`, from the word at `first` on. */
+/** Parses the options of `XDELEX` and `XACKDEL`, starting at argument `first`. */
 function deletionOf(
   words: Words,
   first: number,
@@ -167,7 +167,10 @@ function deletionOf(
   return { ids: ids.map(idOfWord), references: references ?? 'keepref' };
 }
 
-/** Returns 1 if the entry is deleted, -1 if it is missing, and 2 if a group still needs it. */
+/**
+ * Deletes an entry. Returns 1 if it was deleted, -1 if it does not exist, and 2 if `ACKED` retains it because a consumer group has not
+ * acknowledged it.
+ */
 function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, references: ReferencePolicy): number {
   if (references === 'acked' && unreferenced(stream, [id]).length === 0) return 2;
   const wasPending = references === 'delref' && removeReferences(stream, [id]);

@@ -1,8 +1,8 @@
 /**
  * Trimming for `XADD` and `XTRIM`: to a maximum length, or to a minimum id.
  *
- * With `~` a trim removes many entries at once, or none. So most calls write nothing at the old end of the stream, and lagging readers find
- * as many entries as in Redis, which removes whole nodes of up to 100 entries and 4 KiB.
+ * An approximate trim (`~`) removes only whole batches of entries, so most calls do not rewrite the stream's oldest pages. Redis likewise
+ * removes only whole radix tree nodes (up to 100 entries or 4 KiB), so both retain about the same entries for lagging readers.
  */
 
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
@@ -22,7 +22,7 @@ export interface Trim {
   readonly references: ReferencePolicy;
 }
 
-/** The batch that `~` removes at once: this many entries, or the entries on this many 1 KiB B+tree pages, whichever is fewer. */
+/** The batch size of an approximate trim: `entries` entries, or the entries in `pages` B+tree pages of 1 KiB, whichever is fewer. */
 const together = { entries: 100, pages: 8 } as const;
 const limitByDefault = 10_000;
 
@@ -30,11 +30,11 @@ export interface TrimWords {
   readonly trim: Trim | undefined;
   /** Whether `NOMKSTREAM` was given. */
   readonly isForKnown: boolean;
-  /** The position of the first word that is not an option. */
+  /** The index of the first argument after the options. */
   readonly next: number;
 }
 
-/** Reads options from the third word on. The options of `XADD` end before its id. */
+/** Parses the options that follow the key. For `XADD`, parsing stops at the entry id. */
 export function trimOf(words: readonly Buffer[], command: 'xadd' | 'xtrim'): TrimWords {
   let [keeps, isExact, limit, isForKnown]: [Trim['keeps'] | undefined, boolean, number | undefined, boolean] =
     [undefined, true, undefined, false];
@@ -79,7 +79,7 @@ export function trimOf(words: readonly Buffer[], command: 'xadd' | 'xtrim'): Tri
   return { trim, isForKnown, next: index };
 }
 
-/** Removes entries from the old end; returns how many. */
+/** Removes the oldest entries. Returns the number removed. */
 export function trimStream(stream: Stream, { keeps, isExact, limit, references }: Trim): number {
   const { size } = stream;
   const excess = 'from' in keeps ? stream.between(keeps.from).start : Math.max(0, size - keeps.length);
@@ -89,7 +89,7 @@ export function trimStream(stream: Stream, { keeps, isExact, limit, references }
     return trimAcknowledged(stream, { count: allowed, among: 'from' in keeps ? excess : size });
   const onPages = Math.floor((together.pages * size) / (stream.pages + 1));
   const unit = isExact || allowed === size ? 1 : Math.max(1, Math.min(onPages, together.entries));
-  // Batches of 100 are aligned to the first entry that the stream ever had.
+  // Batches of 100 entries are counted from the first entry ever added to the stream.
   const gone = unit === together.entries ? stream.marks.entriesAdded - size : 0;
   const count = Math.max(0, allowed - ((gone + allowed) % unit));
   if (count === 0) return 0;
@@ -98,7 +98,10 @@ export function trimStream(stream: Stream, { keeps, isExact, limit, references }
   return count;
 }
 
-/** Removes up to `count` of the first `among` entries, and skips those that a group still needs. Returns how many. */
+/**
+ * Removes up to `count` of the first `among` entries, skipping any entry that a consumer group has not acknowledged. Returns the number
+ * removed.
+ */
 function trimAcknowledged(
   stream: Stream,
   { count, among }: { readonly count: number; readonly among: number },

@@ -10,7 +10,7 @@ import { rangeOf } from './editing-commands.ts';
 import { bytesIn, checkLength } from './string-cell.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
-/** The bits of a 512 MiB string, the maximum in Redis. */
+/** The number of bits in a 512 MiB string, the maximum size in Redis. */
 const bitsMax = 2 ** 32;
 
 export const bitCommands: readonly Command[] = [
@@ -23,7 +23,7 @@ export const bitCommands: readonly Command[] = [
   defineCommand(
     'getbit key offset',
     'string readonly fast 2.2.0 @bitmap',
-    'Returns a bit of a value; 0 beyond its end.',
+    'Returns the bit at an offset, or 0 if the offset is past the end of the value.',
     (cell, words) => {
       const offset = bitOffsetOf(words[2]);
       return integerReply(bitAt(bytesIn(cell), offset));
@@ -84,7 +84,7 @@ function findBit(cell: KeyCell, words: Words): Reply {
   const range = { start: start ?? 0, end: end ?? -1 };
   const [from, to] = rangeOf(range, (bytes.length * 8) / width).map((position) => position * width);
   const found = firstBit(bytes, bit, { from: from ?? 0, to: to ?? 0 });
-  // If the range has no end, the value counts as followed by zeros.
+  // If no end is given, the value is treated as padded with zeros on the right.
   const isOpen = bit === 0 && end === undefined && (from ?? 0) < (to ?? 0);
   return integerReply(found ?? (isOpen ? bytes.length * 8 : -1));
 }

@@ -12,7 +12,7 @@ import { bytesIn, checkLength } from './string-cell.ts';
 interface Field {
   readonly isSigned: boolean;
   readonly bits: number;
-  /** The position of its first bit. */
+  /** The offset of the field's first bit in the string. */
   readonly offset: number;
 }
 
@@ -116,7 +116,7 @@ function writeNumber(bytes: Uint8Array, { bits, offset }: Field, value: bigint):
   }
 }
 
-/** The value that a field gets; undefined on an overflow under `FAIL`. */
+/** Applies the overflow policy, and returns the value to store in the field. Returns undefined on overflow if the policy is `FAIL`. */
 function withinField(
   value: bigint,
   { isSigned, bits }: Field,

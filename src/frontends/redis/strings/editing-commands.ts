@@ -88,10 +88,10 @@ function ranging(name: string, summary: string, since: Version): Command {
   });
 }
 
-/** Converts inclusive Redis positions to a start and an exclusive end. */
+/** Converts an inclusive Redis range, in which negative positions count from the end, to a half-open range. */
 export function rangeOf({ start, end }: { start: number; end: number }, length: number): [number, number] {
   const from = Math.max(0, start < 0 ? length + start : start);
-  // An end before the start of the value is clamped to the first byte, unless the range itself is reversed.
+  // If `end` lies before the first byte, it is clamped to that byte. The range is empty if both positions are negative and `start > end`.
   const to = Math.max(0, end < 0 ? length + end : end) + 1;
   return start < 0 && end < 0 && start > end ? [0, 0] : [from, Math.max(from, Math.min(to, length))];
 }

@@ -7,20 +7,23 @@
 import { CommandError } from '../reply.ts';
 
 const registerCount = 2 ** 14;
-/** The maximum value of a register: the longest possible run, plus one. */
+/** The maximum value of a register: the longest possible run of zeros, plus one. */
 const runMax = 64 - 14 + 1;
 const headerBytes = 16;
 const denseBytes = headerBytes + (registerCount * 6) / 8;
-/** Like `hll-sparse-max-bytes` of Redis: larger values use the dense encoding, with 6 bits per register. */
+/**
+ * The maximum size of the sparse encoding, like `hll-sparse-max-bytes` in Redis. Larger values use the dense encoding, with 6 bits per
+ * register.
+ */
 const sparseBytesMax = 3_000;
-/** A header flag: the count that Redis caches in the header is stale. */
+/** The header flag that marks Redis' cached cardinality as stale. */
 const staleCount = 0x80;
 const factor = 0xc6a4a7935bd1e995n;
 
 /** For each register, the longest run of zeros seen, plus one; 0 if it has seen no element. */
 export type Registers = Uint8Array;
 
-/** Throws `CommandError` if the bytes are not a HyperLogLog. */
+/** Decodes the registers. Throws `CommandError` if the bytes are not a HyperLogLog. */
 export function registersIn(bytes: Uint8Array | undefined): Registers {
   if (bytes === undefined) return new Uint8Array(registerCount);
   const isSparse = bytes[4] === 1;
@@ -51,7 +54,7 @@ export function addElement(registers: Registers, element: Uint8Array): boolean {
   return true;
 }
 
-/** The number of distinct elements, by Otmar Ertl's estimator (arXiv:1702.01284), within about 0.8 %. */
+/** Estimates the number of distinct elements with Otmar Ertl's method (arXiv:1702.01284). The standard error is about 0.8%. */
 export function estimateOf(registers: Registers): number {
   const withRun = new Array<number>(64).fill(0);
   for (const run of registers) withRun[run] = (withRun[run] ?? 0) + 1;
@@ -103,8 +106,8 @@ function denseBody(registers: Registers): Uint8Array {
 }
 
 /**
- * The sparse encoding has runs of equal registers: `00nnnnnn` and `01nnnnnn nnnnnnnn` for zeros, `1vvvvvnn` for a value. Lengths and values
- * are stored minus one.
+ * Decodes the sparse encoding, which run-length encodes the registers. `00nnnnnn` and `01nnnnnn nnnnnnnn` are n + 1 registers that hold
+ * zero, and `1vvvvvnn` is n + 1 registers that hold v + 1.
  */
 function sparseRegisters(bytes: Uint8Array): Registers {
   const registers = new Uint8Array(registerCount);
@@ -126,7 +129,7 @@ function sparseRegisters(bytes: Uint8Array): Registers {
   return registers;
 }
 
-/** The sparse encoding; undefined if a register's value exceeds 32, or the encoding would take too many bytes. */
+/** Builds the sparse encoding. Returns undefined if a register's value exceeds 32, or the result would exceed `sparseBytesMax`. */
 function sparseBody(registers: Registers): Uint8Array | undefined {
   const body: number[] = [];
   for (let index = 0; index < registerCount;) {

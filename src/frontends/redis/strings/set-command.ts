@@ -1,8 +1,8 @@
 /**
  * `SET` and its options, and `MSETEX`, which has most of these options.
  *
- * `SET` is a plain quorum write unless it depends on the old value. With a condition, `GET` or `KEEPTTL` it is an atomic update under
- * consensus.
+ * `SET` is a blind quorum write unless it depends on the old value. With `NX`, `XX`, `IFEQ`, `IFNE`, `GET` or `KEEPTTL`, it is an atomic
+ * update that uses consensus.
  */
 
 import { hasPassed } from '../../../core/time-bounds.ts';
@@ -22,7 +22,7 @@ import { CommandError, integerReply, nullReply, okReply, type Reply } from '../r
 import { setString, stringReply } from './string-cell.ts';
 
 interface SetOptions {
-  /** `value` is the operand of `ifeq` and `ifne`. */
+  /** The `NX`, `XX`, `IFEQ` or `IFNE` option. `value` is the operand of `IFEQ` or `IFNE`. */
   condition?: { readonly name: string; readonly value: Buffer };
   expiry?: { readonly option: ExpiryOption; readonly amount: Buffer };
   wantsOld: boolean;
@@ -35,7 +35,7 @@ export const setCommand: Command = defineCommand(
   'set key value [NX | XX | IFEQ value | IFNE value] [GET] ' +
     '[EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | KEEPTTL]',
   'string write 1.0.0 denyoom',
-  'Sets the value of a key, durable on W replicas.',
+  'Sets the value of a key. Replies once the write is durable on W replicas.',
   {
     isAlone: (words) => words.length > 3 && words.slice(3).some((word) => optionOf(word) === 'get'),
     isBlind: (words) => isBlind(optionsOf(words)),
@@ -60,7 +60,7 @@ function setMany(cell: KeyCell, words: Words): Reply {
   if (wantsOld || condition?.name.startsWith('if') === true) throw syntaxError();
   const expiresAtMs =
     expiry && expiryOf(expiry.option, expiry.amount, { time: cell.time, command: 'msetex' });
-  // Check the expiry before any key changes: this throws if clock uncertainty makes it impossible to tell whether the time has passed.
+  // Check the expiry before changing any key. `hasPassed` throws if the clock is too uncertain to decide whether the expiry is in the past.
   if (expiresAtMs !== undefined) hasPassed(expiresAtMs, cell.time);
   const cells = keysOf(setManyCommand, words).map((key) => cell.beside(key));
   if (condition !== undefined && !cells.every((each) => isMet(condition, each))) return integerReply(0);

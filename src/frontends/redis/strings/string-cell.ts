@@ -16,13 +16,13 @@ export function stringReply(cell: KeyCell): Reply {
   return held === undefined ? nullReply : { kind: 'bulk', value: held.bytes };
 }
 
-/** Replaces the value by a string without a content type; `expiresAtMs` is 0 for never. */
+/** Replaces the value with a string that has no content type. An `expiresAtMs` of 0 means no expiry. */
 export function setString(cell: KeyCell, bytes: Uint8Array = none, expiresAtMs = 0): void {
   cell.put({ kind: 'string', bytes, contentType: '' });
   cell.expireAt(expiresAtMs);
 }
 
-/** Refuses a string that would be too large, before memory is allocated for it. */
+/** Throws `CommandError` if a string of this length would be too large. Call it before allocating the string. */
 export function checkLength(cell: KeyCell, bytes: number): void {
   if (bytes > cell.valueBytesMax) {
     throw new CommandError(

@@ -39,7 +39,7 @@ export interface TrackingSettings {
    */
   readonly mode: 'read' | 'optin' | 'optout' | 'bcast';
   readonly prefixes: readonly Buffer[];
-  /** Leaves out the client's own changes. */
+  /** Suppresses invalidations for the client's own writes (`NOLOOP`). */
   readonly isNoLoop: boolean;
   /** The id of the connection that receives the invalidations, on any node; 0 for the client's own connection. */
   readonly redirect: number;
@@ -49,11 +49,11 @@ interface Tracked extends TrackingSettings {
   /** The setting of `CLIENT CACHING` for the next command. */
   caching: 'yes' | 'no' | undefined;
   isRedirectBroken: boolean;
-  /** The commands since `MULTI`. */
+  /** The commands queued since `MULTI`. */
   queued: TrackedCall[];
-  /** Keys that the client is writing now. */
+  /** With `NOLOOP`, the keys of the client's writes in flight. */
   readonly changing: string[];
-  /** Key names to invalidate together at the end of the tick. */
+  /** In `BCAST` mode, the key names to send in the next batched invalidation. */
   due: Buffer[];
 }
 
@@ -65,7 +65,7 @@ interface Server {
   readonly after: (delayMs: number, callback: () => void) => void;
 }
 
-/** A call with the keys that it names. */
+/** A client command, with its key arguments. */
 export interface TrackedCall {
   readonly name: string;
   readonly access: 'read' | 'write' | undefined;
@@ -80,7 +80,7 @@ interface Redirected {
 }
 
 const channel = Buffer.from('redirected-keys');
-/** Beyond this many keys the oldest is invalidated, as with Redis' `tracking-table-max-keys`. */
+/** The maximum number of tracked keys. When it is exceeded, the oldest key is invalidated, as with Redis' `tracking-table-max-keys`. */
 const keysMax = 200_000;
 /** The maximum delay of a field expiry timer, so that timers don't pile up. A hash whose next field expires later is invalidated early. */
 const fieldTimerMsMax = 600_000;
@@ -88,11 +88,14 @@ const fieldTimerMsMax = 600_000;
 export class ClientTracking implements KeyNewsListener {
   readonly #server: Server;
   readonly #clients = new Map<TrackedClient, Tracked>();
-  /** For each stored key, its readers and the name that each reader uses for the key. The oldest key comes first. */
+  /**
+   * The tracking table. Maps each stored key to the clients that have read it, and to the key's name as each client sees it. Oldest key
+   * first.
+   */
   readonly #readers = new Map<string, Map<TrackedClient, Buffer>>();
-  /** When keys are invalidated because a field expires. */
+  /** The time of the next scheduled invalidation for each hash that has expiring fields. */
   readonly #fieldTimers = new Map<string, number>();
-  /** Set while this node receives change notifications. */
+  /** This node's subscription to change notifications; undefined if it is not subscribed. Resolves when the subscription is active. */
   #listening: Promise<void> | undefined;
 
   /** The number of tracking clients. */
@@ -157,7 +160,7 @@ export class ClientTracking implements KeyNewsListener {
     this.#clients.get(client)?.queued.push(call);
   }
 
-  /** Runs a command of a client, and notes the keys that it reads. */
+  /** Runs a client's command, and tracks the keys that it reads. */
   run(client: TrackedClient, call: TrackedCall, run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
     const tracked = this.#clients.get(client);
     if (tracked === undefined) return run();
@@ -200,13 +203,13 @@ export class ClientTracking implements KeyNewsListener {
   #note(client: TrackedClient, key: Buffer): void {
     const stored = nameOf(client.storedKeyOf(key));
     const readers = this.#readers.get(stored) ?? new Map<TrackedClient, Buffer>();
-    // Copy the key: it is a view into a request, which does not outlive its reply.
+    // Copy the key: it is a view into the request buffer, which is valid only until the reply is sent.
     this.#readers.set(stored, readers.set(client, Buffer.from(key)));
     const [oldest = ''] = this.#readers.keys();
     if (this.#readers.size > keysMax) this.#invalidate(oldest);
   }
 
-  /** Schedules an invalidation for when the key expires, or when a field expires that was live at `readAtMs`. */
+  /** Schedules invalidations for the key's expiry and, if it is a hash, for the first field expiry after `readAtMs`. */
   async #expect(key: Uint8Array, readAtMs: number): Promise<void> {
     const read = await this.#server.node.get({ key });
     const expiresAtMs = read.kind === 'found' ? read.version.expiresAtMs : 0;
@@ -254,7 +257,7 @@ export class ClientTracking implements KeyNewsListener {
     }
   }
 
-  /** Checks the current permissions: a client may have lost access to a key since it read the key. */
+  /** Whether the client may still read the key. Its permissions may have changed since it last read the key. */
   #mayHearOf(client: TrackedClient, key: Uint8Array): boolean {
     const { users } = this.#server.access;
     return users === undefined || client.userOf(users)?.mayRead(key) === true;
@@ -295,11 +298,11 @@ export class ClientTracking implements KeyNewsListener {
     });
   }
 
-  /** Returns false if this node has no such connection. */
+  /** Delivers an invalidation to the connection with id `to`. Returns false if that connection is not on this node. */
   #redirect(to: number, names: readonly Buffer[] | undefined): boolean {
     const target = [...this.#server.sessions].find(({ id }) => id === to);
     if (target?.protocol === 3) target.push(invalidation(names));
-    // In RESP2 only a subscriber can distinguish a push from a reply.
+    // RESP2 has no push type, so the invalidation is sent as a pub/sub message, and only to a subscribed connection.
     else if (target !== undefined && target.subscriptions.total > 0) {
       const items = [textReply('message'), textReply('__redis__:invalidate'), keysReply(names)];
       target.push({ kind: 'push', items });

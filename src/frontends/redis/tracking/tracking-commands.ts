@@ -1,4 +1,4 @@
-/** `CLIENT TRACKING`, `CACHING`, `TRACKINGINFO` and `GETREDIR`, with the errors of Redis. */
+/** `CLIENT TRACKING`, `CACHING`, `TRACKINGINFO` and `GETREDIR`. Error messages match those of Redis. */
 
 import { keysOf, type Call } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
@@ -17,7 +17,7 @@ import type { TrackedCall, TrackingSettings } from './client-tracking.ts';
 
 type Mode = TrackingSettings['mode'];
 
-/** The properties of a call that tracking needs. */
+/** Extracts a command's name, access type and keys for tracking. */
 export function trackedCallOf({ command, words }: Call): TrackedCall {
   const [flag] = command.flags;
   const access = flag === 'readonly' ? 'read' : flag === 'write' ? 'write' : undefined;
@@ -103,7 +103,7 @@ function otherMode(mode: string): CommandError {
   );
 }
 
-/** A key must match at most one prefix, or its client would get two invalidations. */
+/** Rejects overlapping prefixes. A key that matched two prefixes would be invalidated twice. */
 function checkOverlaps(prefixes: Words, known: Words): void {
   const overlaps = (one: Buffer, other: Buffer): boolean => {
     const length = Math.min(one.length, other.length);
@@ -167,7 +167,7 @@ export function trackingInfo(session: Session): Reply {
   });
 }
 
-/** The id of the connection that receives this client's invalidations; 0 without a redirect, and -1 without tracking. */
+/** The id of the connection that receives this client's invalidations. Returns 0 if they are not redirected, and -1 if tracking is off. */
 export function redirectOf(session: Session): number {
   return session.server.tracking.of(session)?.redirect ?? -1;
 }

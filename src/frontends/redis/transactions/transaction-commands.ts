@@ -83,7 +83,7 @@ async function watch(session: Session, words: readonly Buffer[]): Promise<Reply>
   const keys = distinct([...watched.map(({ key }) => key), ...words.slice(1)]);
   const refusal = refusalOfWatch(session, keys);
   if (refusal !== undefined) {
-    // The next `EXEC` fails too, for clients that send it without checking this reply.
+    // Make the next `EXEC` fail too, since some clients send it without checking the reply to `WATCH`.
     session.watched = refusal;
     throw refusal;
   }
@@ -102,7 +102,9 @@ async function watch(session: Session, words: readonly Buffer[]): Promise<Reply>
 
 function refusalOfWatch(session: Session, keys: readonly Buffer[]): CommandError | undefined {
   if (keys.some((key) => session.keepsSiblings(key))) {
-    return new CommandError('ERR this key keeps siblings, so it cannot be watched');
+    return new CommandError(
+      'ERR cannot WATCH a key that is configured to keep siblings (concurrent versions)',
+    );
   }
   return session.areTogether(keys) ? undefined : notTogether(keys);
 }

@@ -130,7 +130,10 @@ test('a batch stops reading once its replies are too large, but still writes', a
     user: undefined,
     address: 'here',
   });
-  assert.match(replies.subarray(-200).toString(), /-ERR the replies before this one.*\r\n\+OK\r\n$/);
+  assert.match(
+    replies.subarray(-200).toString(),
+    /-ERR command not executed: earlier replies.*\r\n\+OK\r\n$/,
+  );
   assert.equal(node.gets.length, 2);
 });
 
