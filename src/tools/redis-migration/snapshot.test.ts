@@ -222,8 +222,8 @@ test('supported values of the latest servers are read, and the rest is reported'
     assert.deepEqual(others, {
       '0/hp': '{"f":"1"}',
       '0/z': 'last',
-      ...(isValkey ? {} : { '0/vs': 'it has the type vectorset of a module, which this store lacks' }),
-      ...(server === 'Redis 8.8' && { '0/arr': 'it is an array, a type which this store lacks' }),
+      ...(isValkey ? {} : { '0/vs': 'the value has the module type vectorset, which is not supported' }),
+      ...(server === 'Redis 8.8' && { '0/arr': 'the value has the array type, which is not supported' }),
     });
   }
 });
@@ -240,7 +240,7 @@ test('values of modules are skipped, and the next key is read', async () => {
   const bytes = Buffer.concat([Buffer.from('REDIS0013'), ...parts, Buffer.of(0xff), Buffer.alloc(8)]);
   const found = await contentOf(bytes, 3);
   assert.equal(found['0/last'], 'read');
-  assert.match(String(found['0/m']), /type \S+ of a module/);
+  assert.match(String(found['0/m']), /module type \S+, which/);
   assert.deepEqual(found['0/r'], ['{"f":"x"}', [['f', 2 ** 48 - 1]]]);
 });
 

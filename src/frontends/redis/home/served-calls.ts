@@ -1,8 +1,9 @@
 /**
- * Runs the calls that other regions forward to this home region (sent-calls.ts), with the same concurrency as a pipeline.
+ * Runs the Redis commands that other regions forward to this region (sent-calls.ts). They run with the same concurrency as a client's
+ * pipeline.
  *
- * A key's home region is the region that executes its writes. The sending region authenticates the users, and sends their permissions with
- * the calls. Calls of users with different permissions never share a batch.
+ * A key's home region is the region that executes its writes. The sending region authenticates each user, and sends the user's permissions
+ * with the commands. Commands from users with different permissions are never batched together.
  */
 
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
@@ -32,18 +33,18 @@ const tooLong = errorReply(
 );
 const headRoomBytes = 1_024;
 const replyRoomBytes = 512;
-/** The maximum number of changed keys in a response: enough for a typical pipeline or transaction. */
+/** The maximum number of changed keys that a response reports. It is enough for a typical pipeline or transaction. */
 const changesToldMax = 256;
-/** The maximum number of cached views: more distinct sets of permissions than applications have. */
+/** The maximum number of cached `ServerView`s, one per distinct set of permissions. Real applications stay well below it. */
 const viewsMax = 1_000;
 
-/** Starts to serve the calls that other regions send. */
+/** Registers the handler for commands that other regions forward. */
 export function serveDistantCalls(server: ServerView): void {
   const encoder = new ReplyEncoder();
   /** One view of the frontend per set of permissions. */
   const views = new Map<string, ServerView>();
   const viewFor = (rights: CallsHead['rights']): ServerView => {
-    // Without users, reuse the local view, so that forwarded calls share the per-key queues of this region's own calls.
+    // If authentication is disabled, reuse the local view, so that forwarded and local commands share the same per-key queues.
     if (rights === undefined && server.access.users === undefined) return server;
     const name = JSON.stringify(rights ?? null);
     const view = views.get(name) ?? viewWith(server, server.access.with(rights && new Users([rights])));
@@ -57,7 +58,7 @@ export function serveDistantCalls(server: ServerView): void {
     if (view === undefined) throw new CommandError('ERR DB index is out of range');
     const words = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
     const session = sessionOf(view, head, client);
-    // The sending node resends the calls that have not started.
+    // `run` stops starting calls once the replies are too large. The sending node resends the calls that got no reply.
     const answered = await new CallsAside(session).run(callsIn(session, head, words));
     const replies = encodedReplies(encoder, answered, head);
     const changed = [...(session.changed ?? [])].slice(0, changesToldMax);
@@ -106,7 +107,7 @@ function sessionOf(server: ServerView, head: CallsHead, client: DistantClient): 
   return session;
 }
 
-/** The calls of a request, and its transactions with the versions of the keys that they watch. */
+/** Decodes a forwarded request into runnable calls. Each is a single command, or a transaction with the versions of its watched keys. */
 function callsIn(session: Session, { steps, database }: CallsHead, words: Words): readonly CallAside[] {
   let end = 0;
   const next = (count: number): Words => words.slice(end, (end += count));

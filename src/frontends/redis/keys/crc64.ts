@@ -1,4 +1,4 @@
-/** The checksum of `DUMP` and of snapshots: CRC-64 with the Jones polynomial 0xad93d23594c935a9, reflected. */
+/** The checksum of `DUMP` payloads and RDB snapshots: CRC-64 with the Jones polynomial 0xad93d23594c935a9, reflected. */
 
 const polynomial = { high: 0x95ac9329, low: 0xac4bc9b5 };
 const [highs, lows] = [new Int32Array(256), new Int32Array(256)];
@@ -32,7 +32,7 @@ export class Crc64 {
     return this;
   }
 
-  /** 8 bytes, little-endian. */
+  /** Returns the checksum as 8 little-endian bytes. */
   digest(): Buffer {
     const crc = Buffer.alloc(8);
     crc.writeInt32LE(this.#low, 0);

@@ -1,4 +1,4 @@
-/** `DUMP` and `RESTORE`: serialize a value in a format that Redis servers also accept. */
+/** `DUMP` and `RESTORE`, which serialise and deserialise values in a format that is compatible with Redis. */
 
 import type { Command } from '../command.ts';
 import { instantOf, optionOf, quotedOf, syntaxError, type Words } from '../command-words.ts';
@@ -19,12 +19,12 @@ export const dumpCommands: readonly Command[] = [
   defineCommand(
     'restore key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     'generic write 2.6.0 denyoom @dangerous',
-    'Sets a key from the output of DUMP, from this store or from Redis. The TTL is in milliseconds; 0 means no expiry.',
+    'Creates a key from a DUMP payload produced by this store or by Redis. The TTL is in milliseconds; 0 means no expiry.',
     { mayWake: ([, , , dump]) => isAwaitedType(dump?.[0] ?? 0), onKey: restore },
   ),
 ];
 
-/** Errors include the key name, since a server that moves many keys by `MIGRATE` shows its users only the error text. */
+/** Adds the key name to any error. When Redis moves many keys with `MIGRATE`, the error text is all that its user sees. */
 function restore(cell: KeyCell, words: Words): Reply {
   try {
     return restoreValue(cell, words);
@@ -58,7 +58,7 @@ function restoreValue(cell: KeyCell, words: Words): Reply {
   return okReply;
 }
 
-/** Checks `IDLETIME` or `FREQ`, whose value is otherwise ignored. */
+/** Validates the argument of `IDLETIME` or `FREQ`. The argument is otherwise ignored. */
 function checkUsage(option: 'idletime' | 'freq', value: number): void {
   if (option === 'idletime' && value < 0) throw new CommandError('ERR Invalid IDLETIME value, must be >= 0');
   if (option === 'freq' && (value < 0 || value > 255)) {

@@ -1,11 +1,11 @@
 /**
- * Streams in the dump format of Redis:
+ * Encodes and decodes streams in the dump format of Redis. A stream has these parts, in order:
  *
- *   nodes    id of the first entry, and a listpack of entries, whose ids are deltas from that first id
- *   length · last id · first id · maximum deleted id · entries added   the last three since Redis 7.0
- *   groups   name, last id, entries read; pending entries with their deliveries; consumers with their pending ids; since Redis 8.8 the
- * pending ids without a consumer
- *   producers and the ids that they have sent   since Redis 8.6
+ *   nodes      each has the id of its first entry, and a listpack of entries whose ids are deltas from that id
+ *   metadata   length and last id; since Redis 7.0 also the first id, the maximum deleted id and the number of entries ever added
+ *   groups     each has its name, last id and entries-read counter, its pending entries with their delivery times and counts, and its
+ *              consumers with their pending ids; since Redis 8.8 also the pending ids that have no consumer
+ *   producers  since Redis 8.6: the idempotent producers and the ids that they have sent
  *
  * https://github.com/redis/redis/blob/7.0/src/t_stream.c has a diagram of the listpacks at `streamAppendItem`.
  */
@@ -56,7 +56,7 @@ function nodeParts(entries: readonly StreamEntry[]): Buffer[] {
     const distance = [(id >> half) - (first >> half), (id & halfMax) - (first & halfMax)];
     elements.push(0, ...distance.map((part) => BigInt.asIntN(64, part)), fields.length / 2);
     for (const field of fields) elements.push(field);
-    // The element count of the entry, for iterating backwards.
+    // Each entry ends with its number of listpack elements, which Redis uses to iterate backwards.
     elements.push(fields.length + 4);
   }
   return [...textParts(keyOfId(first)), ...textParts(listpackOf(elements))];
@@ -96,7 +96,7 @@ function groupParts({ name, lastId, entriesRead, pending, consumers }: GroupCont
   ];
 }
 
-/** The dump type codes of streams since Redis 5, 7.0, 7.2, 8.6 and 8.8. Each format extends the previous one. */
+/** The RDB type codes for streams that Redis 5, 7.0, 7.2, 8.6 and 8.8 introduced, in that order. Each format extends the previous one. */
 const streamTypes = [15, 19, 21, 26, 27] as const;
 export type StreamType = (typeof streamTypes)[number];
 
@@ -104,7 +104,7 @@ export function isStreamType(type: number): type is StreamType {
   return streamTypes.some((each) => each === type);
 }
 
-/** Reads a stream; undefined if it is inconsistent. */
+/** Reads a stream. Returns undefined if its contents are inconsistent. */
 export function streamInDump(reader: DumpReader, type: StreamType, limits: DumpLimits): Stream | undefined {
   const entries: StreamEntry[] = [];
   for (let left = lengthIn(reader); left > 0; left--)
@@ -112,13 +112,13 @@ export function streamInDump(reader: DumpReader, type: StreamType, limits: DumpL
   return streamOfContent({ entries, ...streamEndIn(reader, type, { ...limits, entries: entries.length }) });
 }
 
-/** The entries of one listpack node. */
+/** Reads the entries of one listpack node. */
 export function nodeInDump(reader: DumpReader, limits: DumpLimits): readonly StreamEntry[] {
   const first = idOfKey(stringIn(reader, limits).toString('latin1'));
   return [...entriesIn([...listpackIn(stringIn(reader, limits))], first)];
 }
 
-/** Reads the rest of a stream after its nodes, which held `entries` entries. */
+/** Reads the metadata and consumer groups that follow a stream's listpack nodes. `entries` is the number of entries in those nodes. */
 export function streamEndIn(
   reader: DumpReader,
   type: StreamType,
@@ -136,7 +136,7 @@ export function streamEndIn(
   return { lastId, maxDeletedId, entriesAdded, groups };
 }
 
-/** Skips the list of entries that producers have sent recently. Redis keeps it to drop duplicates; this store doesn't. */
+/** Skips the idempotent producers and their recently sent ids. Redis uses them to deduplicate entries; this store does not. */
 function passProducers(reader: DumpReader, limits: DumpLimits): void {
   const lengths = (count: number): void => {
     for (let left = count; left > 0; left--) wideLengthIn(reader);
@@ -160,13 +160,13 @@ function* entriesIn(elements: readonly BinaryText[], first: StreamId): Generator
   let at = 0;
   const next = (): BinaryText => {
     const element = elements[at++];
-    if (element === undefined) throw new RangeError('the entries of a stream end too early');
+    if (element === undefined) throw new RangeError("a stream's listpack is truncated");
     return element;
   };
   const distance = (): bigint => {
     const text = next();
     if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
-    throw new RangeError('an id is not a number');
+    throw new RangeError('a stream entry id is not a number');
   };
   const several = (count: number): BinaryText[] =>
     Array.from({ length: Math.min(count, elements.length) }, next);
@@ -198,12 +198,13 @@ function groupIn(reader: DumpReader, type: StreamType, limits: DumpLimits): Grou
   for (let left = lengthIn(reader); left > 0; left--) {
     const consumer = { name: text(), seenMs: timeIn(reader) };
     consumers.push(consumer);
-    // Since Redis 7.2 the time of the consumer's last success follows.
+    // Skip the consumer's last active time, which Redis 7.2 added.
     if (type >= 21) timeIn(reader);
     for (let ids = lengthIn(reader); ids > 0; ids--) {
       const id = rawId();
       const delivery = deliveries.get(id);
-      if (delivery === undefined) throw new RangeError('a consumer has an entry that its group lacks');
+      if (delivery === undefined)
+        throw new RangeError("a consumer's pending entry is missing from its group's pending list");
       pending.push({ id, consumer: consumer.name, ...delivery });
     }
   }

@@ -150,8 +150,8 @@ test('a malformed dump is refused, whatever type it claims', () => {
   isRefused(Buffer.alloc(0), /version or checksum/);
   isRefused(Buffer.from('AAVoZWxsbwoAY3LfdmU0IAs=', 'base64'), /version or checksum/);
   isRefused(withFooter(Buffer.from('15000000', 'hex')), /Bad data format/);
-  isRefused(withFooter(Buffer.from('1c0100000002', 'hex')), /it is an array/);
-  isRefused(withFooter(Buffer.from('63', 'hex')), /Bad data format: a value of the unknown type 99/);
+  isRefused(withFooter(Buffer.from('1c0100000002', 'hex')), /the value has the array type/);
+  isRefused(withFooter(Buffer.from('63', 'hex')), /Bad data format: unknown value type 99/);
   isRefused(withFooter(Buffer.from('0100', 'hex')), /Bad data format/);
   isRefused(withFooter(Buffer.from('000161ff', 'hex')), /Bad data format/);
   // A stream whose only entry has a string in place of its id.
@@ -181,7 +181,7 @@ test('a value over the size limit is reported as too large, compressed or not, a
   const packed = Buffer.from('AMMKQFACYWJh4EIBAWFiCgCUnV8Osd6kRQ==', 'base64');
   assert.throws(
     () => valueOfDump(packed, 79),
-    /^CommandError: VALUE_TOO_LARGE a value has at most 79 bytes, not 80 bytes$/,
+    /^CommandError: VALUE_TOO_LARGE the value is 80 bytes, but the limit is 79 bytes$/,
   );
   const keys = new CommandKeys(dumpCommands);
   const restore = (dump: Buffer): unknown =>

@@ -1,5 +1,5 @@
 /**
- * Values in the format of Redis' `DUMP`, so that they can be moved from and to a Redis server.
+ * Encodes and decodes values in the `DUMP` format of Redis, so that they can be moved to and from a Redis server.
  *
  *   u8 type · value · u16 format version · u64 CRC-64 of all preceding bytes, both little-endian
  *
@@ -77,7 +77,7 @@ function timeBytes(atMs: number): Buffer {
   return bytes;
 }
 
-/** Throws `CommandError` unless the input is a complete dump of a supported type. */
+/** Decodes a `DUMP` payload. Throws `CommandError` unless it is complete, valid and of a supported type. */
 export function valueOfDump(dump: Buffer, bytesMax: number): KeyValue {
   const content = dump.subarray(0, -8);
   if (dump.length <= footerBytes || !crc64Of(content).equals(dump.subarray(-8))) {
@@ -119,27 +119,26 @@ export function isAwaitedType(type: number): boolean {
   return kind === 'list' || kind === 'zset' || isStreamType(type);
 }
 
-/** How the elements of a collection are written. */
+/** Describes how the elements of a collection are encoded in a dump. */
 export interface CollectionForm {
   readonly kind: 'hash' | 'list' | 'set' | 'zset';
-  /** Whether a count is followed by that many chunks of one or more elements. Otherwise all elements are in one chunk. */
+  /** If true, the encoding is a chunk count followed by that many chunks of one or more elements. If false, it is a single chunk. */
   readonly isCounted: boolean;
   /** Reads a chunk. */
   readonly next: (reader: DumpReader, limits: DumpLimits) => Iterable<Element>;
 }
 
 /**
- * Why this store can't hold a value of this type; undefined if it can. The reader must be at the start of the
- * value.
+ * Returns the reason why this store does not support a value type, or undefined if it does. The reader must be at the start of the value.
  */
 export function lackIn(reader: DumpReader, type: number): string | undefined {
   if (type === 6 || type === 7)
-    return `it has the type ${moduleTypeIn(reader)} of a module, which this store lacks`;
-  if (type === 28) return 'it is an array, a type which this store lacks';
+    return `the value has the module type ${moduleTypeIn(reader)}, which is not supported`;
+  if (type === 28) return 'the value has the array type, which is not supported';
   return undefined;
 }
 
-/** The name of a module type. Its id has nine 6-bit characters and a 10-bit version. */
+/** Reads a module type id and returns the type's name. The id packs nine 6-bit characters and a 10-bit version. */
 function moduleTypeIn(reader: DumpReader): string {
   const id = wideLengthIn(reader);
   const characters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
@@ -153,11 +152,13 @@ function moduleTypeIn(reader: DumpReader): string {
 export function formIn(reader: DumpReader, type: number): CollectionForm {
   if (type === expiringHashType) return expiringHashForm(reader.integer(8));
   const form = forms.get(type);
-  if (form === undefined) throw new RangeError(`a value of the unknown type ${type}`);
+  if (form === undefined) throw new RangeError(`unknown value type ${type}`);
   return form;
 }
 
-/** Each field starts with its expiry: 0 for none, or 1 plus its offset from the earliest expiry. */
+/**
+ * The encoding of a hash with field expiries. Each field starts with its expiry: 0 for none, or 1 plus its offset from the earliest expiry.
+ */
 function expiringHashForm(leastMs: bigint): CollectionForm {
   const next: CollectionForm['next'] = (reader, limits) => {
     const distance = wideLengthIn(reader);
@@ -172,7 +173,7 @@ function expiringHashForm(leastMs: bigint): CollectionForm {
   return { kind: 'hash', isCounted: true, next };
 }
 
-/** Clamps an expiry to the store's range. An earlier time has passed anyway, and a later time becomes the maximum. */
+/** Clamps an expiry to the range that the store supports. This is harmless at the lower bound, which is in the past anyway. */
 function expiryIn(atMs: bigint | number): number {
   if (!Number.isInteger(Number(atMs))) throw new RangeError('an expiry is not a number');
   return Math.max(1, Math.min(Number(atMs), wallMsMax));
@@ -267,12 +268,12 @@ function* singlesIn(entries: Iterable<BinaryText>): Generator<Element> {
 function* pairsIn(entries: Generator<BinaryText>): Generator<[BinaryText, BinaryText]> {
   for (const first of entries) {
     const second = entries.next();
-    if (second.done === true) throw new RangeError('an entry without a partner');
+    if (second.done === true) throw new RangeError('expected pairs, but found an odd number of entries');
     yield [first, second.value];
   }
 }
 
-/** Fields, values and when each field expires; 0 for never. */
+/** Yields the field, value and expiry time of each hash field. An expiry of 0 means none. */
 function* expiringIn(entries: Generator<BinaryText>): Generator<Element> {
   for (const pair of pairsIn(entries)) {
     const atMs = Number(entries.next().value);
@@ -284,7 +285,7 @@ function* scoresIn(entries: Generator<BinaryText>): Generator<Element> {
   for (const [member, score] of pairsIn(entries)) yield [member, soundScore(doubleIn(score))];
 }
 
-/** A score in the old sorted set format: a length byte, then the digits. The three highest lengths stand for NaN and the infinities. */
+/** Reads a score in the old sorted set format: a length byte, then the digits. The lengths 253, 254 and 255 mean NaN, +inf and -inf. */
 function writtenScore(reader: DumpReader): number {
   const length = reader.byte();
   if (length < 0xfd) return soundScore(doubleIn(reader.text(length)));

@@ -15,7 +15,7 @@ export function stringIn(reader: DumpReader, { bytesMax }: DumpLimits): Buffer {
   if (code < 0xc0) return reader.take(lengthIn(reader));
   reader.byte();
   if (code <= 0xc2) return Buffer.from(String(reader.integer(2 ** (code - 0xc0))));
-  if (code !== 0xc3) throw new RangeError('a string of an unknown kind');
+  if (code !== 0xc3) throw new RangeError('unknown string encoding');
   const [packed, length] = [lengthIn(reader), lengthIn(reader)];
   if (length > bytesMax) throw tooLong(length, bytesMax);
   return decompress(reader.take(packed), length);
@@ -27,7 +27,7 @@ export function stringBytesIn(reader: DumpReader): number {
   if (code < 0xc0) return lengthIn(reader);
   reader.byte();
   if (code <= 0xc2) return 2 ** (code - 0xc0);
-  if (code !== 0xc3) throw new RangeError('a string of an unknown kind');
+  if (code !== 0xc3) throw new RangeError('unknown string encoding');
   const packed = lengthIn(reader);
   lengthIn(reader);
   return packed;
@@ -35,7 +35,7 @@ export function stringBytesIn(reader: DumpReader): number {
 
 export function tooLong(bytes: number, bytesMax: number): CommandError {
   return new CommandError(
-    `VALUE_TOO_LARGE a value has at most ${sizeText(bytesMax)}, not ${sizeText(bytes)}`,
+    `VALUE_TOO_LARGE the value is ${sizeText(bytes)}, but the limit is ${sizeText(bytesMax)}`,
   );
 }
 
@@ -43,14 +43,14 @@ export function lengthIn(reader: DumpReader): number {
   return Number(wideLengthIn(reader));
 }
 
-/** A length that may have all 64 bits. */
+/** Reads a length as a bigint, since it may use all 64 bits. */
 export function wideLengthIn(reader: DumpReader): bigint {
   const code = reader.byte();
   if (code < 0x40) return BigInt(code);
   if (code < 0x80) return BigInt(((code & 0x3f) << 8) | reader.byte());
   if (code === 0x80) return BigInt(reader.take(4).readUInt32BE());
   if (code === 0x81) return reader.take(8).readBigUInt64BE();
-  throw new RangeError('a length of an unknown kind');
+  throw new RangeError('unknown length encoding');
 }
 
 export function lengthBytes(length: number | bigint): Buffer {

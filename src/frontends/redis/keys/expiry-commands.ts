@@ -1,4 +1,4 @@
-/** The expiry of keys: `EXPIRE`, `PERSIST`, `TTL` and their variants. An expiry is a wall-clock time. */
+/** Commands for key expiry: `EXPIRE`, `PERSIST`, `TTL` and their variants. An expiry is stored as an absolute wall-clock time. */
 
 import { remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
 import type { Command } from '../command.ts';

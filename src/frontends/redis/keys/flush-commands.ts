@@ -1,9 +1,9 @@
 /**
- * `FLUSHALL` and `FLUSHDB`: an ordinary delete of every key that exists when the command starts, one page of keys at a time.
+ * `FLUSHALL` and `FLUSHDB`. They delete every key that exists when the command starts, page by page, using ordinary deletes.
  *
- * The reply is sent once a write quorum has deleted all keys, even for `ASYNC`, so the flush cannot delete writes that are sent after the
- * reply. If a quorum is missed, the error reports the number of deleted keys. Those keys stay deleted, and repeating the command deletes
- * the rest.
+ * Even with `ASYNC`, the reply is sent only after every delete has reached a write quorum. So the flush cannot delete a write that is sent
+ * after the reply. If a quorum is not reached, the error reports how many keys were deleted. Those keys stay deleted, and repeating the
+ * command deletes the rest.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -45,7 +45,7 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
   if (words.length > 2 || !/^(?:|a?sync)$/.test(optionOf(words[1]))) throw syntaxError();
   if (!session.server.mayFlush) {
     throw new CommandError(
-      `ERR ${name} is switched off, since it deletes all keys of the cluster. To allow it, set "redisFlush": true in ` +
+      `ERR ${name} is disabled because it deletes all keys in the cluster. To enable it, set "redisFlush": true in ` +
         'nodes.json and restart the nodes',
     );
   }
@@ -73,12 +73,12 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
           !readsAsDeleted(digest, nowMs) &&
           !(isAll && Buffer.from(key.subarray(0, keptPrefix.length)).equals(keptPrefix)),
       );
-      // Delete in batches of the pipeline limit, so that other clients are served in between.
+      // Run no more deletes concurrently than a client pipeline could, so that other clients are still served.
       await forEachKey(living, deleteKey, () => clientLimits.clientPipelineMax);
     }
   } catch (error) {
     const { text } = replyOfThrown(error);
-    throw new CommandError(`${text} (${deleted} keys are deleted; send ${name} again to continue)`);
+    throw new CommandError(`${text} (${deleted} keys were deleted; send ${name} again to continue)`);
   }
   return okReply;
 }

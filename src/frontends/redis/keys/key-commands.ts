@@ -1,8 +1,8 @@
 /**
  * Commands on keys of any type: `DEL`, `EXISTS`, `TYPE`, `OBJECT` and others.
  *
- * `DEL` returns an exact count: each key is checked and deleted in one Paxos round, which makes later plain (quorum) writes of that key
- * slower. `UNLINK`, which cache libraries use, is a quorum read followed by a quorum delete, unless the key is already managed by Paxos.
+ * `DEL` returns an exact count, because it checks and deletes each key in one Paxos round. This slows down later blind writes to that key.
+ * `UNLINK`, which cache libraries use, is a quorum read followed by a quorum delete, unless the key is already managed by Paxos.
  */
 
 import type { Command, KeyHandler } from '../command.ts';
@@ -15,16 +15,16 @@ import { errorReply, integerReply, nullReply, simpleReply, textReply, type Reply
 import { encodingOf } from './value-encoding.ts';
 import { defineSubcommandsOnKey } from '../subcommands.ts';
 
-/** Bytes that a key needs in addition to its name and value: the rest of its record, and its index entry. */
+/** The estimated overhead per key, excluding its name and value. It covers the record's metadata and the index entry. */
 const overheadBytes = 100;
-/** Cluster-mode clients send each key to its node, and add up the replies. */
+/** Command tips that tell cluster-mode clients to split the keys by node and add up the replies. */
 const summed = 'request_policy:multi_shard response_policy:agg_sum';
 
 export const keyCommands: readonly Command[] = [
   deleting('del', 'Deletes keys. Returns the number of keys that existed.', '1.0.0', 'exactly'),
   deleting(
     'unlink',
-    'Deletes keys by plain writes. The count may be wrong under concurrent writes.',
+    'Deletes keys with quorum writes. The returned count may be wrong under concurrent writes.',
     '4.0.0',
     'plainly',
   ),
@@ -69,7 +69,7 @@ function deleting(name: string, summary: string, since: Version, deletes: 'exact
   });
 }
 
-/** Returns whether the key existed. */
+/** Deletes a key, and returns whether it existed. */
 function deleteKey(cell: KeyCell): boolean {
   const { isThere } = cell;
   cell.during('del', () => cell.delete());

@@ -24,7 +24,7 @@ const firstToken: Token = { high: 0, low: 0 };
 /** Only this many leading bytes of a pattern are used to derive the key prefix of a listing. */
 const patternBytesMax = 1_024;
 
-/** Lists a page of keys for a script, from the client's whole database. Throws `CommandError`. */
+/** Lists one page of keys for a Lua script. The listing covers the client's whole database. Throws `CommandError`. */
 export async function listKeys(session: Session, { cursor, pattern, count }: KeyQuery): Promise<KeyListing> {
   const { scanPlaces } = session.server;
   const start = scanPlaces.placeOf(cursor);
@@ -48,21 +48,19 @@ export async function listKeys(session: Session, { cursor, pattern, count }: Key
 /** The prefix shared by all stored keys that match a pattern; undefined if the pattern has no literal prefix. */
 export function prefixOf({ server }: Session, pattern: Buffer | undefined): Uint8Array | undefined {
   const start = pattern && literalStartOf(pattern.subarray(0, patternBytesMax));
-  // A backslash at the truncation point may escape the next byte.
+  // If the pattern was truncated, its last byte may be a backslash that escapes the next byte. Drop that byte from the prefix.
   const certain = pattern !== undefined && pattern.length > patternBytesMax ? start?.subarray(0, -1) : start;
   return certain === undefined || certain.length === 0 ? undefined : storedKeyOf(server.database, certain);
 }
 
-/**
- * The entries that this node shows the client: those of its database and, for a cluster-mode client, only those in this node's hash slots.
- */
+/** Filters entries down to the client's database. For a cluster-mode client, also drops entries outside this node's hash slots. */
 export function shownOf(session: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
   const own = ownOf(session, entries);
   const isShared = session.server.clusterClients.shareOf(session);
   return isShared === undefined ? own : own.filter(({ key }) => isShared(slotOf(key)));
 }
 
-/** The entries of the client's database, with the names that they have there. */
+/** Filters entries down to the client's database, and converts their stored keys to the names that the client uses. */
 function ownOf({ server }: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
   return entries.flatMap((entry) => {
     const name = nameIn(server.database, entry.key);
@@ -71,9 +69,11 @@ function ownOf({ server }: Session, entries: readonly KeyEntry[]): readonly KeyE
 }
 
 /**
- * The keys that the client may read, one page at a time. `of` selects the part of the client's database in this node's hash slots (`share`;
- * this restricts only cluster-mode clients), the whole database, or the whole store with stored key names. Other clients are served between
- * two pages.
+ * Yields the keys that the client may read, one page at a time. Other clients are served between pages. `of` selects the scope:
+ *
+ * - `share` (default): the client's database. A cluster-mode client gets only the keys in this node's hash slots.
+ * - `database`: the client's whole database.
+ * - `all`: all databases, with the keys in their stored form.
  */
 export async function* pagesOf(
   session: Session,
@@ -104,13 +104,13 @@ export async function* pagesOf(
   }
 }
 
-/** Throws `CommandError` if too few replicas have answered. */
+/** Returns the page of a successful scan. Throws `CommandError` if the scan failed, for example because too few replicas replied. */
 export function pageOf(outcome: ScanOutcome): KeyPage {
   if (outcome.kind === 'page') return outcome;
   throw new CommandError(errorTextOf(outcome.code, outcome.message));
 }
 
-/** The keys that are neither deleted nor expired, and match the pattern if there is one. */
+/** Returns the keys that are live (neither deleted nor expired) and that match the pattern, if one is given. */
 export function liveKeys(
   session: Session,
   entries: readonly KeyEntry[],

@@ -19,8 +19,8 @@ export class LivingKeys {
   }
 
   /**
-   * Counts an entry unless it is deleted or expired. The entry of a large key group (keys stored as one record) counts as all of its keys.
-   * In a sample, each entry represents `weight` entries.
+   * Counts an entry unless it is deleted or expired. One entry may stand for a large key group (keys stored as one record), and then adds
+   * the group's key count. When sampling, each entry represents `weight` entries.
    */
   add({ digest, keysOfGroup = 1 }: KeyEntry, nowMs: number, weight = 1): void {
     if (readsAsDeleted(digest, nowMs)) return;
@@ -31,7 +31,10 @@ export class LivingKeys {
   }
 }
 
-/** The counter for the database of a stored key; it is added to `counts` if missing. Undefined for an internal key. */
+/**
+ * Returns the counter for the database that a stored key belongs to, creating it in `counts` if needed. Returns undefined for an internal
+ * key.
+ */
 export function livingIn(counts: Map<number, LivingKeys>, stored: Uint8Array): LivingKeys | undefined {
   const database = databaseOf(stored);
   if (database === undefined) return undefined;

@@ -5,12 +5,12 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 
-/** The dump is truncated. */
+/** Thrown when a dump is truncated. */
 export class DumpEnds extends RangeError {
   readonly missingBytes: number;
 
   constructor(missingBytes: number) {
-    super('the dump ends too early');
+    super('the dump is truncated');
     this.missingBytes = missingBytes;
   }
 }
@@ -41,7 +41,7 @@ export class DumpReader {
     return this.take(length).toString('latin1');
   }
 
-  /** A signed little-endian integer. */
+  /** Reads a signed little-endian integer of `length` bytes. */
   integer(length: number): bigint {
     const bytes = this.take(length);
     let value = 0n;
@@ -135,11 +135,13 @@ function ziplistEntry(reader: DumpReader, code: number): BinaryText {
 export function* intsetIn(bytes: Buffer): Generator<BinaryText> {
   const reader = new DumpReader(bytes);
   const size = reader.take(4).readUInt32LE();
-  if (![2, 4, 8].includes(size)) throw new RangeError('an intset of an unknown kind');
+  if (![2, 4, 8].includes(size)) throw new RangeError('unknown intset encoding');
   for (let left = reader.take(4).readUInt32LE(); left > 0; left--) yield String(reader.integer(size));
 }
 
-/** Small hashes of Redis before 2.6: fields and values, each value followed by some unused bytes. */
+/**
+ * Decodes a zipmap, the encoding of small hashes before Redis 2.6. Fields and values alternate, and each value may be followed by padding.
+ */
 export function* zipmapIn(bytes: Buffer): Generator<BinaryText> {
   const reader = new DumpReader(bytes);
   reader.take(1);
@@ -153,7 +155,7 @@ export function* zipmapIn(bytes: Buffer): Generator<BinaryText> {
   }
 }
 
-/** Decompresses LZF (Marc Lehmann), to exactly `length` bytes. */
+/** Decompresses data in Marc Lehmann's LZF format. The result must be exactly `length` bytes. */
 export function decompress(packed: Buffer, length: number): Buffer {
   const reader = new DumpReader(packed);
   const bytes = Buffer.alloc(length);
@@ -162,17 +164,19 @@ export function decompress(packed: Buffer, length: number): Buffer {
     const code = reader.byte();
     if (code < 0x20) {
       const literal = reader.take(code + 1);
-      if (at + literal.length > length) throw new RangeError('a compressed string is too long');
+      if (at + literal.length > length)
+        throw new RangeError('a compressed string exceeds its declared length');
       at += literal.copy(bytes, at);
       continue;
     }
     let count = code >>> 5;
     if (count === 7) count += reader.byte();
     const from = at - ((code & 0x1f) << 8) - reader.byte() - 1;
-    if (from < 0 || at + count + 2 > length) throw new RangeError('a compressed string points beyond itself');
-    // The copy may overlap with its source.
+    if (from < 0 || at + count + 2 > length)
+      throw new RangeError('a compressed string has an out-of-range back-reference');
+    // Copy byte by byte, because the source and destination ranges may overlap.
     for (let index = 0; index < count + 2; index++) bytes[at++] = bytes[from + index] ?? 0;
   }
-  if (at !== length) throw new RangeError('a compressed string is too short');
+  if (at !== length) throw new RangeError('a compressed string is shorter than its declared length');
   return bytes;
 }

@@ -107,7 +107,7 @@ test('a FLUSHALL that misses a quorum reports its progress, and continues when r
   };
   assert.equal(
     await harness.ask('FLUSHALL'),
-    '-NOQUORUM No. (1000 keys are deleted; send FLUSHALL again to continue)\r\n',
+    '-NOQUORUM No. (1000 keys were deleted; send FLUSHALL again to continue)\r\n',
   );
   node.scan = scan;
   assert.equal(await harness.ask('DBSIZE'), ':1000\r\n');

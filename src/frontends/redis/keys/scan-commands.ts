@@ -2,8 +2,8 @@
  * Lists keys: `SCAN`, `KEYS`, `DBSIZE`.
  *
  * All three query the replicas of every partition and, like a read, need a quorum of R. A cursor is a position in token order
- * (`scan-cursor.ts`), so it is valid at every node, never expires, and any number of scans can run. A key that exists during the whole scan
- * is returned exactly once.
+ * (`scan-cursor.ts`), so it is valid on every node and never expires, and any number of scans can run concurrently. A key that exists
+ * during the whole scan is returned exactly once.
  *
  * Cluster-mode clients query every node, and get from each node only the keys in its hash slots.
  *
@@ -33,7 +33,7 @@ import { forEachKey } from '../several-keys.ts';
 import { runOperation } from '../operation.ts';
 
 const defaultCount = 10;
-/** A script is rerun for each page that it lists, so scripts get larger pages. */
+/** The minimum page size of a `SCAN` in a script. The script is rerun for each page that it fetches, so small pages are costly. */
 const scriptCountMin = 100;
 
 const scanSyntax = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
@@ -41,7 +41,7 @@ const noKeys = { first: 0, last: 0, step: 0, among: () => [] };
 const scanInScripts = defineCommand(
   scanSyntax,
   'generic readonly 2.8.0',
-  'Returns one page of the key group of a script, or of all keys if the script has no key group.',
+  'Returns one page of keys from the key group that the script runs on, or from all keys if there is no such group.',
   { keys: noKeys, onKey: scanInScript },
 );
 const keysInScripts = defineCommand('keys pattern', 'generic readonly 1.0.0', 'Returns all matching keys.', {
@@ -67,8 +67,12 @@ export const scanCommands: readonly Command[] = [
   defineCommand(
     'keys pattern',
     'generic readonly 1.0.0 @dangerous request_policy:all_shards nondeterministic_output_order needs:user',
-    'Returns all matching keys. Refused if there are too many.',
-    { effort: 'It reads all keys. SCAN lists them in parts', run: keys, inScripts: keysInScripts },
+    'Returns all matching keys. Fails if too many keys match.',
+    {
+      effort: 'The command reads all keys. Use SCAN to list them incrementally',
+      run: keys,
+      inScripts: keysInScripts,
+    },
   ),
   defineCommand(
     'randomkey',
@@ -89,7 +93,7 @@ export const scanCommands: readonly Command[] = [
 interface ScanOptions {
   readonly pattern: Buffer | undefined;
   readonly count: number;
-  /** A type name as `TYPE` returns it. */
+  /** The `TYPE` filter: a type name, as the `TYPE` command returns it. */
   readonly type: string | undefined;
 }
 
@@ -109,7 +113,7 @@ async function scan(session: Session, words: Words): Promise<Reply> {
 function scanInScript(cell: KeyCell, words: Words): Reply {
   const { group } = cell.operation;
   const cursor = words[1]?.toString('latin1') ?? '';
-  // Throws for an invalid cursor, which the script may catch.
+  // Validate the cursor now, so that the script can catch the error.
   tokenOfCursor(cursor);
   const { pattern, count, type } = scanOptionsOf(words);
   const page =
@@ -157,7 +161,10 @@ function readableFrom(
   };
 }
 
-/** A page with about `count` live keys, up to a limit. The next cursor must be past the current cursor, or the scan would never advance. */
+/**
+ * Scans until it has about `count` live keys or reaches a work limit. It always moves past the current cursor, or the scan would never
+ * advance.
+ */
 async function pageOfLiving(
   session: Session,
   options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly cutsGroups: boolean },
@@ -180,7 +187,7 @@ async function pageOfLiving(
     living += liveKeys(session, shownOf(session, page.entries), undefined).length;
     const isLongEnough =
       living >= count ||
-      // Key groups that don't match the prefix yield no entries but still cost reads, so stop once the page size has reached its maximum.
+      // With a prefix, non-matching key groups cost reads but yield no entries. So stop once the page size has grown to its maximum.
       (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
       pages >= clientLimits.redisScanPagesMax;
@@ -230,7 +237,9 @@ function tooManyKeys(): CommandError {
   );
 }
 
-/** The first key after a random position in token order. Within a key group, it starts at a random key. */
+/**
+ * Returns the first key after a random position in token order. If a key group comes first, the search starts at a random key of the group.
+ */
 async function randomKey(session: Session): Promise<Reply> {
   const { random } = session.server;
   const startInGroup = (keys: number): number => random.below(keys);
@@ -253,7 +262,7 @@ async function countLiving(session: Session): Promise<LivingKeys> {
   if (held > clientLimits.redisKeysCountedMax) {
     if (session.mayReadAll && session.server.database.index === 0) {
       const isShared = session.server.clusterClients.shareOf(session) !== undefined;
-      // Each key is stored on N nodes.
+      // A cluster-mode client adds up the counts of all nodes, and each key is stored on N nodes, so divide by N.
       const copies = isShared ? session.node.ring().quorum.n : 1;
       return new LivingKeys(Math.round(held / copies));
     }
@@ -262,8 +271,8 @@ async function countLiving(session: Session): Promise<LivingKeys> {
     );
   }
   const living = new LivingKeys();
-  // Use the stored size of large key groups where possible: clients request this count as they connect, and listing a large group takes
-  // seconds.
+  // Where possible, use the stored key count of a large key group instead of listing it, which takes seconds. Clients often request the
+  // count as they connect.
   const seesWholeGroups = session.mayReadAll && session.server.database.index === 0;
   const countsGroupsAbove = seesWholeGroups ? clientLimits.keysPageMax : Infinity;
   for await (const entries of pagesOf(session, { countsGroupsAbove })) {
@@ -273,11 +282,11 @@ async function countLiving(session: Session): Promise<LivingKeys> {
   return living;
 }
 
-/** `countLiving` for each database that has keys, by index. Undefined if there are too many keys to count. */
+/** Counts the live keys of each non-empty database, keyed by database index. Returns undefined if there are too many keys to count. */
 export async function countDatabases(session: Session): Promise<ReadonlyMap<number, LivingKeys> | undefined> {
   const { node, server, mayReadAll } = session;
   if (node.storage().keys > clientLimits.redisKeysCountedMax) return undefined;
-  // A client in cluster mode knows one database.
+  // A cluster-mode client can use only database 0.
   const isShared = server.clusterClients.shareOf(session) !== undefined;
   if (isShared) return new Map([[0, await countLiving(session)]]);
   const counts = new Map<number, LivingKeys>();
@@ -289,7 +298,7 @@ export async function countDatabases(session: Session): Promise<ReadonlyMap<numb
   return counts;
 }
 
-/** Filters keys by type. A key listing has no types, so each value is read. */
+/** Filters keys by type. A key listing does not include types, so each value must be read. */
 async function keysOfType(
   session: Session,
   keys: readonly Uint8Array[],

@@ -1,16 +1,16 @@
 /**
- * The cursors of `SCAN`: positions in token order, as numbers that every client can store.
+ * `SCAN` cursors. A cursor is a position in token order, encoded as a number that every client can store.
  *
- * Many clients keep a cursor in a double or a signed 64-bit integer, so it stays below 2^53: it is the sum of `2^53 - 2^40` and the upper
- * 40 bits of the next key's token.
+ * Many clients store a cursor in a double or a signed 64-bit integer, so cursors stay below 2^53. An ordinary cursor is `2^53 - 2^40` plus
+ * the upper 40 bits of the next key's token.
  *
- * All keys of a key group (keys stored as one record) have the same token. A page may end inside a group, but the cursor has no space for
- * the last key returned. The node that issued the cursor remembers that key under a number, and the cursor is the sum of `2^53 - 2^40 × (1
- * + number)` and the group's position. Any other node lists the whole group again: keys may be repeated, but none is skipped, and the scan
- * terminates.
+ * All keys of a key group (keys stored as one record) have the same token. A page may end inside a group, but the last key returned does
+ * not fit in the cursor. So the node that issues the cursor remembers that key in a numbered slot. The cursor is then `2^53 - 2^40 × (1 +
+ * slot)` plus the upper 40 bits of the group's token. Any other node that receives this cursor lists the whole group again. Keys may then
+ * be repeated, but none is skipped, and the scan terminates.
  *
- * Any other number is a full token, the cursor format of the first release, and a scan continues from it. One token in 65,536 collides with
- * the range of the newer formats.
+ * Any other number is read as a full 64-bit token, which was the cursor format of the first release. One such token in 65,536 falls in the
+ * range of the newer formats.
  */
 
 import type { Token } from '../../../core/ring/token.ts';
@@ -19,16 +19,18 @@ import { CommandError } from '../reply.ts';
 
 const places = 2 ** 40;
 const firstPlace = 2 ** 53 - places;
-/** How many positions within key groups a node remembers. */
+/** The number of slots in which a node remembers scan positions inside key groups. */
 const remembered = 255;
 const cursorEnd = 1n << 64n;
 
-/** The cursor for the keys from a token on; `0` for the end, which also starts a new scan. */
+/**
+ * Returns the cursor that resumes a scan at a token. At the end of a scan the cursor is `0`, which is also the cursor that starts a scan.
+ */
 export function cursorOf(next: Token | undefined): string {
   return next === undefined ? '0' : String(firstPlace + placeOf(next));
 }
 
-/** The token at which a cursor continues. Throws `CommandError` for an invalid cursor. */
+/** Returns the token at which a cursor resumes the scan. Throws `CommandError` for an invalid cursor. */
 export function tokenOfCursor(text: string): Token {
   const cursor = /^\+?\d{1,20}$/.test(text) ? BigInt(text) : cursorEnd;
   if (cursor >= cursorEnd) throw new CommandError('ERR invalid cursor');
@@ -50,7 +52,7 @@ export class ScanPlaces {
     return String(firstPlace - this.#last * places + placeOf(next));
   }
 
-  /** Throws `CommandError` for an invalid cursor. */
+  /** Decodes a cursor into a scan position. Throws `CommandError` for an invalid cursor. */
   placeOf(text: string): { readonly from: ScanPlace; readonly cutsGroups: boolean } {
     const distance = Number(text) - firstPlace;
     const number = Math.ceil(-distance / places);

@@ -1,15 +1,15 @@
 /**
- * The names of the value encodings of Redis 7.0, for `OBJECT ENCODING`. Tools infer from them whether a value is small. This store itself
- * uses other encodings.
+ * The encoding names of Redis 7.0, for `OBJECT ENCODING`. Tools use them to infer whether a value is small. This store does not actually
+ * use these encodings.
  */
 
 import type { KeyValue } from '../../values/key-value.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
-/** Longer strings are `raw`. */
+/** The maximum length of an `embstr` string. Longer strings are `raw`. */
 const embeddedBytesMax = 44;
 
-/** The settings of Redis, at their defaults, by which it chooses between two encodings. */
+/** The default size thresholds above which Redis switches from a compact encoding to a general one. */
 export const encodingSettings = {
   'hash-max-listpack-entries': 512,
   'hash-max-listpack-value': 64,

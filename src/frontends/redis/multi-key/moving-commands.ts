@@ -94,7 +94,7 @@ function moveValue(from: KeyCell, to: KeyCell): void {
   replaceValue(to, value, expiresAtMs);
 }
 
-/** Replaces the value of a key. */
+/** Replaces the value and expiry of a key. An undefined value deletes the key. */
 export function replaceValue(cell: KeyCell, value: KeyValue | undefined, expiresAtMs = 0): void {
   cell.delete();
   if (value === undefined) return;
@@ -120,7 +120,7 @@ function copy(cell: KeyCell, words: Words): Reply {
   return integerReply(1);
 }
 
-/** Commands modify collections in place, so two keys must not share one object. */
+/** Copies a value. Commands modify collections in place, so two keys must not share one object. */
 function copyOf(value: KeyValue, treesFromBytes: number): KeyValue {
   const stored = storedOf(value, treesFromBytes);
   return 'trees' in stored ? longValueOf(stored) : decodeValue(stored);

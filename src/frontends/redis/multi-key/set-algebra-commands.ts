@@ -1,4 +1,4 @@
-/** Intersections, unions and differences of sets: `SINTER`, `SUNION`, `SDIFF` and the commands that store them. */
+/** Intersections, unions and differences of sets: `SINTER`, `SUNION`, `SDIFF` and their `…STORE` variants. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
@@ -14,7 +14,7 @@ import { membersOf } from '../collections/set-commands.ts';
 
 type Combine = (sets: readonly MemberSet[]) => Set<BinaryText>;
 
-/** The batch size for member lookups in a large set, so that their pages are fetched together. */
+/** The batch size for member lookups in a large set. The B+tree pages that a batch needs are fetched together. */
 const lookedForAtOnce = 1_024;
 
 export const setAlgebraCommands: readonly Command[] = [
@@ -96,7 +96,7 @@ function parted(names: readonly BinaryText[]): (readonly BinaryText[])[] {
   );
 }
 
-/** The keys of a call and its `LIMIT`; Infinity if that is 0 or absent. Throws `CommandError`. */
+/** Parses the `LIMIT` option that follows the keys. The limit is Infinity if the option is 0 or absent. Throws `CommandError`. */
 export function withLimit({ keys, rest }: CountedKeys): { readonly keys: Words; readonly limit: number } {
   let limit = 0;
   for (let index = 0; index < rest.length; index += 2) {
@@ -106,7 +106,7 @@ export function withLimit({ keys, rest }: CountedKeys): { readonly keys: Words; 
   return { keys, limit: limit || Infinity };
 }
 
-/** The keys of a call with a `numkeys` argument, and the words after the keys. */
+/** The keys of a command that takes `numkeys`, and the arguments that follow the keys. */
 export interface CountedKeys {
   readonly keys: Words;
   readonly rest: Words;

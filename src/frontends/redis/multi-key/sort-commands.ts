@@ -1,7 +1,9 @@
 /**
  * `SORT`: sorts the elements of a list, a set or a sorted set, optionally by the values of other keys. It reads all of these keys and
- * stores its result atomically. If the cluster's compatibility level does not support transactions across key groups yet, the keys must all
- * be in one key group (for example, share a {hash tag}).
+ * stores its result atomically.
+ *
+ * Until the cluster's compatibility level supports transactions across key groups, all the keys must be in one key group (keys that are
+ * updated as a unit, such as those that share a {hash tag}).
  */
 
 import { List } from '../../values/collections/list.ts';
@@ -17,7 +19,7 @@ import { replaceValue } from './moving-commands.ts';
 
 interface Request {
   readonly by: Buffer | undefined;
-  /** The range of the sorted elements; a negative count takes all. */
+  /** The `LIMIT` range of the sorted elements. A negative count means all remaining elements. */
   readonly offset: number;
   readonly count: number;
   readonly get: Words;
@@ -27,7 +29,7 @@ interface Request {
 }
 
 const syntax = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
-/** The sorted key, and the key after `STORE`. */
+/** The keys that the command declares: the source key, and the `STORE` destination. */
 const storedKeys: CommandKeys = {
   first: 1,
   last: 1,
@@ -62,7 +64,7 @@ export const sortCommands: readonly Command[] = [
 
 function sort(cell: KeyCell, words: Words): Reply {
   const asked = requestOf(words);
-  // A set has no order of its own, so sort it anyway: a script or `STORE` must get the same order on every run.
+  // A set has no defined order, so sort it even if `BY` disables sorting. A script or `STORE` must get the same order on every run.
   const isUnordered = !isSorting(asked.by) && cell.value?.kind === 'set';
   const request = isUnordered ? { ...asked, by: undefined, isAlphabetic: true } : asked;
   const { by, offset, count, get, store } = request;
@@ -85,7 +87,7 @@ function isSorting(by: Buffer | undefined): boolean {
   return by?.includes('*') !== false;
 }
 
-/** The elements in their stored order; for a sorted set, reversed with `DESC`. */
+/** Returns the elements in their stored order. `DESC` reverses this order only for a sorted set. */
 function elementsOf(cell: KeyCell, { isDescending }: Request): BinaryText[] {
   const { value } = cell;
   switch (value?.kind) {
@@ -114,20 +116,23 @@ function inOrder(cell: KeyCell, elements: readonly BinaryText[], request: Reques
   weighed.sort((left, right) => {
     const byText = left.text < right.text ? -1 : left.text > right.text ? 1 : 0;
     const order = isAlphabetic ? byText : left.number - right.number;
-    // Elements of equal weight always come in the same order.
+    // Break ties by comparing the elements themselves, so that the order is deterministic.
     return sign * (order || (left.element < right.element ? -1 : left.element > right.element ? 1 : 0));
   });
   return weighed.map(({ element }) => element);
 }
 
 function numberOf(text: BinaryText): number {
-  // C reads an empty string as zero.
+  // Redis uses C's `strtod`, which parses an empty string as zero.
   const number = text === '' ? 0 : doubleIn(text);
   if (number !== undefined) return number;
   throw new CommandError("ERR One or more scores can't be converted into double");
 }
 
-/** The value of the key named by substituting an element into a pattern; with `->`, a field of that key. `#` is the element itself. */
+/**
+ * Evaluates a `BY` or `GET` pattern: replaces `*` with the element, and returns the value of the resulting key. A `->field` suffix selects
+ * a hash field. The pattern `#` returns the element itself.
+ */
 function valueFor(cell: KeyCell, pattern: Buffer, element: BinaryText): BinaryText | undefined {
   const text = pattern.toString('latin1');
   if (text === '#') return element;

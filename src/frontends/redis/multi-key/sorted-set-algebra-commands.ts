@@ -24,7 +24,7 @@ interface Request {
   readonly withScores: boolean;
 }
 
-/** Takes the members of each set with their weighted scores. */
+/** Computes a union, intersection or difference. The scores in `sets` are already weighted. */
 type Combine = (sets: readonly Scores[], aggregate: Aggregate) => Scores;
 
 const none = Buffer.alloc(0);
@@ -136,7 +136,7 @@ function unionOf(sets: readonly Scores[], aggregate: Aggregate): Scores {
   return all;
 }
 
-/** The weighted scores of a sorted set; each member of a plain set has the score 1. */
+/** Returns the members of a sorted set with their weighted scores. Members of an unsorted set have a score of 1 before weighting. */
 function scoresIn(cell: KeyCell, weight: number): Scores {
   const { value } = cell;
   if (value === undefined) return new Map();
@@ -150,7 +150,8 @@ function numberOr0(value: number): number {
 }
 
 /**
- * Parses `numkeys` at position `at`, and the keys after it. Throws `CommandError`, with other messages than the set commands, as in Redis.
+ * Parses `numkeys` at position `at`, and the keys after it. Throws `CommandError`. As in Redis, the error messages differ from those of the
+ * set commands.
  */
 function inputKeysOf(words: Words, at: number): CountedKeys {
   const count = integerOf(words[at]);

@@ -9,7 +9,7 @@ import { arrayReply, CommandError, integerReply, mapReply, type Reply } from '..
 import { bytesIn, setString } from '../strings/string-cell.ts';
 
 const none = Buffer.alloc(0);
-/** The limit on the product of the lengths that `LCS` compares: a table of 64 MiB, which takes about 100 ms to fill. */
+/** The maximum product of the two string lengths in `LCS`. At this limit, its table uses 64 MiB and takes about 100 ms to fill. */
 const comparedMax = 2 ** 24;
 
 export const stringAlgebraCommands: readonly Command[] = [

@@ -1,9 +1,9 @@
 /**
- * Splits an inline command, as a person types it into telnet, into words at blanks outside quotes.
+ * Splits an inline command, such as one typed into telnet, into arguments at unquoted whitespace.
  *
- * The rules are those of Redis (`sdssplitargs`). In double quotes `\xff`, `\n`, `\r`, `\t`, `\b` and
- * `\a` are escapes, and a backslash before any other character stands for that character. In single
- * quotes only `\'` is an escape. A blank or the end must follow a closing quote.
+ * The rules are those of Redis (`sdssplitargs`). Inside double quotes, `\xff`, `\n`, `\r`, `\t`, `\b` and `\a` are escapes, and a backslash
+ * before any other character stands for that character. Inside single quotes, only `\'` is an escape. A closing quote must be followed by
+ * whitespace or the end of the line.
  */
 
 const backslash = 0x5c;
@@ -11,7 +11,7 @@ const doubleQuote = 0x22;
 const singleQuote = 0x27;
 const escapes: Readonly<Record<string, number>> = { n: 0x0a, r: 0x0d, t: 0x09, b: 0x08, a: 0x07 };
 
-/** The words of a line, which is given without its line ending; undefined if its quotes are unbalanced. */
+/** Splits a line, without its line ending, into arguments. Returns undefined if its quotes are unbalanced. */
 export function splitInlineArguments(line: Buffer): Buffer[] | undefined {
   const words: Buffer[] = [];
   let index = 0;
@@ -33,7 +33,7 @@ export function splitInlineArguments(line: Buffer): Buffer[] | undefined {
   }
 }
 
-/** Appends the quoted bytes; returns the position after the closing quote, or undefined without one. */
+/** Appends the quoted bytes to `bytes`. Returns the position after the closing quote, or undefined if the quote is never closed. */
 function readQuoted(line: Buffer, start: number, quote: number, bytes: number[]): number | undefined {
   let index = start;
   while (index < line.length) {
@@ -53,7 +53,7 @@ function readQuoted(line: Buffer, start: number, quote: number, bytes: number[])
   return undefined;
 }
 
-/** Appends the byte of an escape; returns the length of the escape in characters. */
+/** Appends the byte that an escape sequence stands for, and returns the length of the sequence. */
 function readEscape(line: Buffer, index: number, bytes: number[]): number {
   const hexadecimal = /^\\x([0-9a-fA-F]{2})/.exec(line.toString('latin1', index, index + 4))?.[1];
   if (hexadecimal !== undefined) {
@@ -65,7 +65,7 @@ function readEscape(line: Buffer, index: number, bytes: number[]): number {
   return 2;
 }
 
-/** The blanks of C's `isspace`. */
+/** Whether a byte is whitespace, as defined by C's `isspace`. */
 function isBlank(byte: number | undefined): boolean {
   return byte === 0x20 || (byte !== undefined && byte >= 0x09 && byte <= 0x0d);
 }

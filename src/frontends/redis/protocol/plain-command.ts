@@ -1,12 +1,12 @@
 /**
- * The parser's fast path: recognizes `GET key` and `SET key value` in the received bytes, in the form that client libraries send:
+ * The parser's fast path: recognises `GET key` and `SET key value` in the received bytes, in the form that client libraries send:
  *
  *   *2 CRLF $3 CRLF GET CRLF $<length> CRLF <key> CRLF
  *   *3 CRLF $3 CRLF SET CRLF $<length> CRLF <key> CRLF $<length> CRLF <value> CRLF
  *
- * Pipelines consist of little else. For these commands, allocating an array of argument views and looking up the name would cost more than
- * all other work of the frontend. The fast path refuses nothing: incomplete requests, requests over a limit, and any other notation are
- * left to `request-parser.ts`, which would read the same key and value from the same bytes.
+ * These two commands make up most pipelines. For them, allocating an array of argument views and looking up the name would cost more than
+ * all other work of the frontend. The fast path never rejects a request. Incomplete, oversized or differently encoded requests fall back to
+ * the general parser in `request-parser.ts`. Both parsers must read the same key and value from the same bytes.
  */
 
 import { argumentOverheadBytes, type RequestLimits } from '../redis-limits.ts';
@@ -16,7 +16,7 @@ const dollar = 0x24;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const zero = 0x30;
-/** Turns an upper-case letter into lower case; no other byte becomes a letter. */
+/** ORing this bit into a byte converts an upper-case ASCII letter to lower case. It never turns a non-letter into a letter. */
 const smallBit = 0x20;
 const letters = { g: 0x67, s: 0x73, e: 0x65, t: 0x74 } as const;
 const names = {
@@ -24,13 +24,16 @@ const names = {
   capital: { read: [Buffer.from('GET')], write: [Buffer.from('SET')] },
 } as const;
 const nothing: Buffer = Buffer.alloc(0);
-/** Length of the part before the key's length. */
+/** The length of the fixed prefix: the array header and the command name. */
 const headBytes = '*2\r\n$3\r\nGET\r\n'.length;
 const bytesMin = headBytes + '$0\r\n\r\n'.length;
-/** Longer numbers are left to the parser, which refuses them. */
+/** The maximum digits in an argument length. Longer numbers are left to the general parser, which rejects them. */
 const digitsMax = 9;
 
-/** Reads plain commands, one at a time. Its fields describe the last command, since an object per command would double the cost. */
+/**
+ * Reads `GET` and `SET` commands, one at a time. Its fields describe the last command read, because allocating an object per command would
+ * double the cost.
+ */
 export class PlainCommandReader {
   readonly #limits: RequestLimits;
   access: 'read' | 'write' = 'read';
@@ -40,19 +43,19 @@ export class PlainCommandReader {
   source = nothing;
   keyStart = 0;
   keyLength = 0;
-  /** The position of the value of a write. */
+  /** The position of the value in the chunk, for `SET`. */
   valueStart = 0;
   valueLength = 0;
   /** The position of the next request. */
   end = 0;
-  /** The size of the request: its arguments with their overhead. */
+  /** The size of the request in bytes, including a fixed overhead per argument. */
   requestBytes = 0;
 
   constructor(limits: RequestLimits) {
     this.#limits = limits;
   }
 
-  /** Whether a complete plain command begins at `start`. */
+  /** Tries to read a complete `GET key` or `SET key value` at `start`, and returns whether it succeeded. */
   read(chunk: Buffer, start: number): boolean {
     if (chunk.length - start < bytesMin) return false;
     const isWrite = chunk[start + 1] === zero + 3;
@@ -72,8 +75,7 @@ export class PlainCommandReader {
   }
 
   /**
-   * Reads the argument at `end`, moves `end` past it, and returns its length;
-   * negative when the parser must read it.
+   * Reads the argument at `end`, advances `end` past it, and returns its length. Returns -1 if the general parser must handle the request.
    */
   #argument(chunk: Buffer): number {
     const { argumentBytesMax, requestBytesMax } = this.#limits;
@@ -98,7 +100,7 @@ export class PlainCommandReader {
   }
 }
 
-/** Whether a request of two words begins with `GET`, or one of three with `SET`, in any case. */
+/** Whether the bytes at `start` begin a two-element `GET` or a three-element `SET` request. The name is case-insensitive. */
 function isHead(chunk: Buffer, start: number, isWrite: boolean): boolean {
   return (
     ((chunk[start + 8] ?? 0) | smallBit) === (isWrite ? letters.s : letters.g) &&

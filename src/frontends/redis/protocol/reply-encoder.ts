@@ -1,9 +1,11 @@
 /**
  * Encodes replies in RESP2 or RESP3 and collects them for one socket write.
  *
- * All connections share one encoder. Small replies are written into a shared buffer, the slab; a large value is sent without a copy. The
- * caller of `take` calls `rewind` once the socket has passed the chunks to the kernel, and their part of the slab is then reused. Without a
- * `rewind`, later chunks are appended after them, and a full slab is left to the garbage collector.
+ * All connections share one encoder. Small replies are written into a shared buffer, the slab. Large values are sent without being copied.
+ *
+ * `take` returns the encoded chunks. Once the socket has passed them to the kernel, the caller calls `rewind` so that their part of the
+ * slab is reused. If it does not, later replies are written after those chunks, and the slab is left to the garbage collector when it is
+ * full.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -12,30 +14,30 @@ import type { StoredRecord } from '../../../core/record/record.ts';
 import { doubleText } from '../numbers.ts';
 import type { ProtocolVersion, Reply } from '../reply.ts';
 
-/** Copied into constants, because a lookup in the large object of limits takes longer than writing a short reply. */
+/** These limits are copied into constants, because a lookup in the large `clientLimits` object takes longer than writing a short reply. */
 const { redisCopiedReplyBytesMax: copiedBytesMax, redisOutputSlabBytes: slabBytes } = clientLimits;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const lineEnd = Buffer.from('\r\n', 'latin1');
-/** The most frequent reply. */
+/** `+OK` is the most frequent reply, so it is encoded in advance. */
 const ok = Buffer.from('+OK\r\n', 'latin1');
 const oneOk: readonly Buffer[] = [ok];
 const nullOfVersion2 = Buffer.from('$-1\r\n', 'latin1');
 const nullArrayOfVersion2 = Buffer.from('*-1\r\n', 'latin1');
 const nullOfVersion3 = Buffer.from('_\r\n', 'latin1');
-/** Up to this length, copying word by word costs less than making a view. */
+/** Up to this length, copying a value 32 bits at a time is cheaper than creating a `subarray` view of it. */
 const viewlessBytesMax = 256;
 /** The maximum size of a reply's header: its type, a sign, fifteen digits and the line ending. */
 const headBytesMax = 24;
 
 export class ReplyEncoder {
   #slab: Buffer = Buffer.allocUnsafeSlow(slabBytes);
-  /** Start of the bytes in the slab that are not in a chunk yet. */
+  /** The slab offset of the first byte that is not yet part of a chunk. */
   #start = 0;
   #end = 0;
-  /** Start of the next chunks to be taken, in this slab. */
+  /** The slab offset at which the output of the next `take` starts. */
   #takeStart = 0;
-  /** Start of the chunks taken last. Earlier bytes of the slab may still be in use. */
+  /** The slab offset at which the output of the last `take` started. Bytes before it may still be in use. */
   #takenFrom = 0;
   readonly #copier = new ShortCopier();
   #chunks: Buffer[] = [];
@@ -120,7 +122,7 @@ export class ReplyEncoder {
     }
   }
 
-  /** The bytes encoded since the last call, in order. The chunks stay unchanged until `rewind`. */
+  /** Returns the bytes encoded since the last call, in order. The chunks remain valid until `rewind` is called. */
   take(): readonly Buffer[] {
     this.#takenFrom = this.#takeStart;
     if (this.#isOneOk()) {
@@ -135,7 +137,7 @@ export class ReplyEncoder {
     return taken;
   }
 
-  /** Releases the chunks taken last, so that their memory is reused. */
+  /** Releases the chunks that the last `take` returned, so that their memory can be reused. */
   rewind(): void {
     if (this.#start !== this.#end || this.#chunks.length > 0) return;
     this.#start = this.#takenFrom;
@@ -143,7 +145,7 @@ export class ReplyEncoder {
     this.#takeStart = this.#takenFrom;
   }
 
-  /** Whether the only pending reply is `+OK`, for which a constant buffer is returned. */
+  /** Whether the only pending reply is `+OK`. In that case `take` returns a constant buffer. */
   #isOneOk(): boolean {
     if (this.#chunks.length > 0 || this.#end - this.#start !== ok.length) return false;
     for (let index = 0; index < ok.length; index++) {
@@ -164,7 +166,7 @@ export class ReplyEncoder {
 
   #bulk(value: Uint8Array): void {
     if (value.length <= copiedBytesMax) {
-      // Reserves all of it at once; three separate steps would each check the space.
+      // Reserve space for the header, value and CRLF together, to avoid three separate bounds checks.
       this.#reserve(headBytesMax + value.length + 2);
       const start = writeHead(this.#slab, this.#end, 0x24, value.length);
       this.#slab.set(value, start);
@@ -209,13 +211,13 @@ export class ReplyEncoder {
     this.#end += value.length;
   }
 
-  /** `#bytes` for a few bytes, which a loop writes faster than a call to `set`. */
+  /** Like `#bytes`, but for very short constants, where a loop is faster than calling `set`. */
   #fixed(text: Uint8Array): void {
     this.#reserve(text.length);
     for (const byte of text) this.#slab[this.#end++] = byte;
   }
 
-  /** Appends a line. Line breaks in its text are replaced, since they could inject a reply. */
+  /** Appends a single-line reply. Line breaks in the text are replaced by spaces, since they could be used to inject another reply. */
   #line(type: string, text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
     const line = Buffer.from(`${type}${text.replaceAll(/[\r\n]/g, ' ')}\r\n`, encoding);
     this.#bytes(line);
@@ -226,7 +228,7 @@ export class ReplyEncoder {
     this.#end = writeHead(this.#slab, this.#end, type, value);
   }
 
-  /** Ensures space in the slab, by starting a new slab if needed. */
+  /** Ensures that the slab has `bytes` of free space, allocating a new slab if needed. */
   #reserve(bytes: number): void {
     if (this.#end + bytes <= this.#slab.length) return;
     this.#close();
@@ -236,7 +238,7 @@ export class ReplyEncoder {
     this.#takeStart = 0;
   }
 
-  /** Ends the current chunk in the slab. */
+  /** Turns the pending bytes of the slab into a chunk. */
   #close(): void {
     if (this.#start === this.#end) return;
     this.#chunks.push(this.#slab.subarray(this.#start, this.#end));
@@ -245,7 +247,7 @@ export class ReplyEncoder {
   }
 }
 
-/** Writes a type byte and an integer without creating a string; returns the end of the line. */
+/** Writes a type byte, an integer and CRLF, usually without creating a string. Returns the offset after the CRLF. */
 function writeHead(slab: Buffer, start: number, type: number, value: number): number {
   let end = start;
   slab[end++] = type;
@@ -272,9 +274,9 @@ function writeHead(slab: Buffer, start: number, type: number, value: number): nu
 /**
  * Copies short values between arrays without creating views.
  *
- * `target.set(source.subarray(…))` creates an object, which takes longer than copying a hundred bytes.
- * This copies 32-bit words at any offset instead. Consecutive short values mostly come from the same
- * shared memory, so the views of the last two arrays are kept for the next call.
+ * `target.set(source.subarray(…))` allocates an object, which takes longer than copying a hundred bytes. This class copies unaligned 32-bit
+ * words through `DataView`s instead. Consecutive values usually come from the same buffer, so the `DataView`s of the last source and target
+ * are cached.
  */
 class ShortCopier {
   #source: Uint8Array = new Uint8Array(0);

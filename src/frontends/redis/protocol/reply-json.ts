@@ -1,6 +1,6 @@
 /**
- * Converts replies to JSON for HTTP clients, in their RESP2 shape. Bytes that are not UTF-8 become `{"base64":"…"}`, errors become
- * `{"error":"…"}`, and integers that JSON would round become strings.
+ * Converts replies to JSON for HTTP clients, following their RESP2 structure. Bytes that are not UTF-8 become `{"base64":"…"}`, errors
+ * become `{"error":"…"}`, and integers too large for a double become strings.
  */
 
 import { encodeBase64, utf8TextOf } from '../../values/json-key.ts';
@@ -9,7 +9,10 @@ import { ReplyEncoder } from './reply-encoder.ts';
 
 const lineFeed = 0x0a;
 
-/** Converts a reply by encoding and then parsing it, because a reply from another region arrives already encoded. */
+/**
+ * Converts a reply by encoding it as RESP2 and parsing the result. This also handles replies from another region, which arrive already
+ * encoded.
+ */
 export function jsonOfReply(reply: Reply): unknown {
   const encoder = new ReplyEncoder();
   encoder.encode(reply, 2);

@@ -159,7 +159,7 @@ for (const [stream, message] of [
   ['a'.repeat(80), 'too big inline request'],
   ['"open\r\n', 'unbalanced quotes in request'],
   ['"a"b\r\n', 'unbalanced quotes in request'],
-  ['*1\r\n$1\r\naXX', 'expected the line end that closes an argument'],
+  ['*1\r\n$1\r\naXX', 'expected CRLF after an argument'],
 ] as const) {
   test(`${JSON.stringify(stream.slice(0, 24))} is refused: ${message}`, () => {
     assert.deepEqual(parseText(stream), { requests: [], error: message });
@@ -167,8 +167,9 @@ for (const [stream, message] of [
 }
 
 test('an oversized request is skipped without being buffered, and the next request is read', () => {
-  const tooLong = 'VALUE_TOO_LARGE a value of 2001 bytes is longer than valueBytesMax allows';
-  const tooMuch = 'ERR the arguments of a request have at most 2000 bytes together; send fewer at once';
+  const tooLong = 'VALUE_TOO_LARGE a value of 2001 bytes exceeds the valueBytesMax limit';
+  const tooMuch =
+    'ERR the arguments of the request exceed 2000 bytes in total; split it into smaller requests';
   const some = Array.from({ length: 6 }, () => Buffer.alloc(390, 'a'));
   const stream = Buffer.concat([
     multibulk('SET', 'a', Buffer.alloc(2_001), 'b'),

@@ -1,10 +1,12 @@
 /**
- * Parses requests of the Redis protocol from a byte stream: multibulk (`*2\r\n$3\r\nGET\r\n$1\r\na\r\n`) and inline.
+ * Parses Redis requests from a byte stream, in multibulk (`*2\r\n$3\r\nGET\r\n$1\r\na\r\n`) or inline format.
  *
- * Bytes are pushed as they arrive, and complete requests are taken out one at a time. A connection that may not start another request
- * leaves the rest unparsed. Arguments are views into the pushed chunks, and are copied only when they arrive in several pieces, so a pushed
- * chunk must not change. Between two chunks the parser keeps at most one request within the limits. The result doesn't depend on where the
- * stream is split. The limits and messages are those of Redis (`networking.c`).
+ * The caller pushes bytes as they arrive, and reads complete requests one at a time. While a connection cannot start another request, the
+ * remaining bytes stay unparsed.
+ *
+ * Arguments are views into the pushed chunks, so a chunk must not be modified after it is pushed. An argument is copied only if it spans
+ * chunks. While it waits for more bytes, the parser holds at most one partial request, whose size is bounded by the limits. The result does
+ * not depend on where the stream is split. The limits and error messages follow Redis (`networking.c`).
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -13,7 +15,7 @@ import { PlainCommandReader } from './plain-command.ts';
 import { argumentOverheadBytes, type RequestLimits } from '../redis-limits.ts';
 import { sizeText } from '../../../core/size-text.ts';
 
-/** The input is not a request, and nothing after it can be read. */
+/** Thrown when the input is not a valid request. The rest of the stream cannot be parsed. */
 export class ProtocolError extends Error {}
 
 const asterisk = 0x2a;
@@ -27,26 +29,25 @@ export class RequestParser {
   readonly #plain: PlainCommandReader;
   #chunk = nothing;
   #offset = 0;
-  /**
-   * Position at which the search for a line end continues, so that a line in
-   * many pieces is searched only once.
-   */
+  /** The position at which the search for a line ending resumes, so that a line that arrives in many chunks is searched only once. */
   #searchFrom = 0;
   #arguments: Buffer[] = [];
-  /** Missing arguments of the current request; 0 between requests. */
+  /** The number of arguments of the current request that are still to be read; 0 between requests. */
   #missing = 0;
   /** Length of the current argument; -1 while it is unknown. */
   #length = -1;
-  /** The first pieces of an argument that has not fully arrived. */
+  /** The pieces received so far of an incomplete argument. */
   #pieces: Buffer[] = [];
   #piecesBytes = 0;
   /** Size of the current request so far: its complete arguments, and the overhead of each. */
   #requestBytes = 0;
-  /** The reason for refusing the current request; the rest of its bytes is skipped. */
+  /** The error for the current request, if it exceeds a size limit. The rest of the request is then skipped. */
   #refusal: string | undefined;
-  /** Size of the last request that `next` returned, with the overhead of its arguments. */
+  /** The size in bytes of the last request returned, including a fixed overhead per argument. */
   lastRequestBytes = 0;
-  /** Set if that request must be refused: the error for the client. The request's last arguments are then missing. */
+  /**
+   * The error to send to the client if the last request exceeded a size limit. Such a request is returned without its trailing arguments.
+   */
   lastRefusal: string | undefined = undefined;
 
   constructor(limits: RequestLimits) {
@@ -54,7 +55,7 @@ export class RequestParser {
     this.#plain = new PlainCommandReader(limits);
   }
 
-  /** Bytes of requests that have not been taken out. */
+  /** The number of bytes buffered for requests that have not been returned yet. */
   get bufferedBytes(): number {
     const piecesBytes = this.#refusal === undefined ? this.#piecesBytes : 0;
     return this.#chunk.length - this.#offset + this.#requestBytes + piecesBytes;
@@ -65,7 +66,7 @@ export class RequestParser {
     return this.#missing > 0 || this.#offset < this.#chunk.length;
   }
 
-  /** Adds received bytes. The parser owns the chunk from now on: it must not change. */
+  /** Adds received bytes. The parser takes ownership of the chunk, so the caller must not modify it. */
   push(chunk: Buffer): void {
     this.#searchFrom -= this.#offset;
     this.#chunk =
@@ -77,8 +78,8 @@ export class RequestParser {
   }
 
   /**
-   * Takes out the next request if it is `GET key` or `SET key value`; the result is valid until the next call. Otherwise returns undefined,
-   * and `next` reads the request.
+   * The fast path: consumes the next request if it is `GET key` or `SET key value`. The result is valid until the next call. For any other
+   * request it returns undefined, and the caller must use `next`.
    */
   nextPlain(): PlainCommandReader | undefined {
     if (this.#missing > 0 || this.#offset >= this.#chunk.length) return undefined;
@@ -90,9 +91,9 @@ export class RequestParser {
   }
 
   /**
-   * Takes out the next complete request and returns its words, the command's name first; undefined when
-   * more bytes are needed. Empty requests are skipped. A request that is too long comes without its
-   * excess arguments: see `lastRefusal`. Throws `ProtocolError`, after which the parser is unusable.
+   * Consumes the next complete request and returns its arguments, starting with the command name. Returns undefined if more bytes are
+   * needed. Empty requests are skipped. An oversized request is returned truncated, and `lastRefusal` is set. Throws `ProtocolError`, after
+   * which the parser is unusable.
    */
   next(): Buffer[] | undefined {
     this.lastRefusal = undefined;
@@ -123,7 +124,7 @@ export class RequestParser {
     }
   }
 
-  /** Reads arguments until the request is complete; false when more bytes are needed. */
+  /** Reads arguments until the request is complete. Returns false if more bytes are needed. */
   #readArguments(): boolean {
     while (this.#missing > 0) {
       if (this.#length < 0 && !this.#readLength()) return false;
@@ -156,19 +157,22 @@ export class RequestParser {
     this.#length = length;
     if (this.#refusal !== undefined) return true;
     const { argumentBytesMax, requestBytesMax } = this.#limits;
-    // Only received bytes count as buffered, but the announced length is checked against the limit.
+    // Check the declared length against the limit now, but add it to `#requestBytes` only once the bytes have arrived.
     this.#requestBytes += argumentOverheadBytes;
     if (length > argumentBytesMax) {
-      this.#refusal = `VALUE_TOO_LARGE a value of ${length} bytes is longer than valueBytesMax allows`;
+      this.#refusal = `VALUE_TOO_LARGE a value of ${length} bytes exceeds the valueBytesMax limit`;
     } else if (this.#requestBytes + length > requestBytesMax) {
       this.#refusal =
-        `ERR the arguments of a request have at most ${sizeText(requestBytesMax)} together; ` +
-        'send fewer at once';
+        `ERR the arguments of the request exceed ${sizeText(requestBytesMax)} in total; ` +
+        'split it into smaller requests';
     }
     return true;
   }
 
-  /** Skips the received part of a refused request's argument and its line end. Returns whether the whole argument has been skipped. */
+  /**
+   * Discards the bytes received so far of an argument of a rejected request. Returns true once the whole argument and its CRLF are
+   * discarded.
+   */
   #passOver(): boolean {
     const missing = this.#length + 2 - this.#piecesBytes;
     const passed = Math.min(missing, this.#chunk.length - this.#offset);
@@ -182,12 +186,13 @@ export class RequestParser {
     return true;
   }
 
-  /** The argument, once it has arrived with its line end; undefined before. */
+  /** Returns the current argument, or undefined until both the argument and its CRLF have arrived. */
   #readArgument(): Buffer | undefined {
     const wanted = this.#length - this.#piecesBytes;
     const available = this.#chunk.length - this.#offset;
     if (available < wanted + 2) {
-      // A short remainder is joined to the next chunk. A large argument is collected in pieces, so that no byte is copied twice.
+      // `push` prepends a small partial argument to the next chunk. A large argument is collected in pieces instead, so that no byte is
+      // copied twice.
       if (this.#length > this.#limits.lineBytesMax && available > 0) {
         const piece = this.#chunk.subarray(this.#offset, this.#offset + Math.min(available, wanted));
         this.#pieces.push(piece);
@@ -198,7 +203,7 @@ export class RequestParser {
     }
     const end = this.#offset + wanted;
     if (this.#chunk[end] !== carriageReturn || this.#chunk[end + 1] !== lineFeed) {
-      throw new ProtocolError('expected the line end that closes an argument');
+      throw new ProtocolError('expected CRLF after an argument');
     }
     const last = this.#chunk.subarray(this.#offset, end);
     this.#offset = end + 2;
@@ -211,10 +216,10 @@ export class RequestParser {
     return whole;
   }
 
-  /** The number after the first byte of a line; undefined while the line is incomplete. */
+  /** Reads the number in a `*` or `$` header line. Returns undefined while the line is incomplete. */
   #number(what: 'multibulk' | 'bulk', tooLong: string): number | undefined {
     const start = this.#offset + 1;
-    // Numbers are short and mostly complete, so read the digits before searching for the line end.
+    // Fast path: the number is short and its line is usually complete, so parse the digits without first searching for the line ending.
     let value = 0;
     let index = start;
     for (; index < this.#chunk.length && index - start < 10; index++) {
@@ -234,12 +239,12 @@ export class RequestParser {
     }
     const line = this.#line(tooLong)?.toString('latin1', 1);
     if (line === undefined) return undefined;
-    // Only a missing, negative, padded or overlong number gets here.
+    // Only a missing, negative, zero-padded or overlong number reaches this point.
     if (/^-[1-9]\d{0,9}$/.test(line)) return Number(line);
     throw new ProtocolError(`invalid ${what} length`);
   }
 
-  /** The next line without its end: a line feed, with or without a carriage return before it. */
+  /** Reads the next line, without its LF or CRLF ending. Returns undefined while the line is incomplete. */
   #line(tooLong: string): Buffer | undefined {
     const { lineBytesMax } = this.#limits;
     const end = this.#chunk.indexOf(lineFeed, this.#searchFrom);
@@ -264,7 +269,7 @@ export class RequestParser {
     return words;
   }
 
-  /** Releases the chunk, which has been read completely. */
+  /** Releases the fully consumed chunk. */
   #waitForMore(): undefined {
     this.#chunk = nothing;
     this.#offset = 0;

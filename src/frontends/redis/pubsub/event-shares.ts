@@ -1,10 +1,12 @@
 /**
- * Delivers each keyspace notification once to a cluster-mode client.
+ * Ensures that a cluster-mode client receives each keyspace notification only once.
  *
- * In Redis Cluster a node sends notifications only for its own keys, so such a client subscribes at every node. Here each node delivers
- * notifications for all keys, which would cause duplicates. So if one client subscribes to the same channel or pattern at several nodes,
- * these nodes divide the keys by slot. Such subscriptions are recognized by the client's name, and because they start at about the same
- * time. A client gets all notifications if it subscribes at a single node, or has not asked for the topology.
+ * In Redis Cluster, a node sends notifications only for its own keys, so a cluster-mode client subscribes on every node. In this store,
+ * every node delivers notifications for all keys, which would cause duplicates. So if one client subscribes to the same channel or pattern
+ * on several nodes, those nodes divide the keys among themselves by hash slot.
+ *
+ * Subscriptions are attributed to the same client if they have the same client name and start at about the same time. A client that
+ * subscribes on only one node, or has never requested the cluster topology, gets all notifications from that node.
  */
 
 import { literalStartOf } from '../../../core/glob.ts';
@@ -13,14 +15,14 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ClusterClients, Connection } from '../cluster/cluster-clients.ts';
 import { slotOf, slotRanges, type ClusterMember } from '../cluster/cluster-slots.ts';
 
-/** A subscription that may get keyspace notifications. */
+/** A subscription that may receive keyspace notifications. */
 interface Listening {
   readonly client: string;
   readonly name: string;
   readonly atMs: number;
   /**
-   * The other nodes at which the client has the same subscription, each with its incarnation number (which changes on restart), or with
-   * undefined once the client has unsubscribed there.
+   * The other nodes on which the client has the same subscription. Maps each node id to the node's incarnation number (which changes on
+   * restart), or to undefined if the client has since unsubscribed there.
    */
   readonly beside: Map<string, number | undefined>;
 }
@@ -29,7 +31,10 @@ interface News extends Pick<Listening, 'client' | 'name'> {
   readonly node: string;
   readonly incarnation: number;
   readonly isOver?: boolean;
-  /** Set in a reply: the node whose announcement is confirmed. The client is subscribed at both nodes. */
+  /**
+   * The id of the node whose announcement this message replies to; absent if it is not a reply. A reply confirms that the client is
+   * subscribed on both nodes.
+   */
   readonly to?: string;
 }
 
@@ -55,7 +60,10 @@ export class EventShares {
     });
   }
 
-  /** A connection has subscribed to a channel, or to a pattern. */
+  /**
+   * Records a new subscription and announces it to the other nodes, if a cluster-mode client could receive keyspace notifications through
+   * it.
+   */
   add(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
     if (!this.#server.clusterClients.knows(session)) return;
     const start = Buffer.from(kind === 'patterns' ? literalStartOf(name) : name).toString('latin1');
@@ -81,8 +89,8 @@ export class EventShares {
   }
 
   /**
-   * Whether a pub/sub message is delivered to this connection. Only keyspace notifications for keys outside this node's share of the slots
-   * are dropped.
+   * Whether a pub/sub message should be delivered to this connection. The result is false only for a keyspace notification whose hash slot
+   * is assigned to another node.
    */
   isFor(session: Connection, message: ChannelMessage, pattern: Uint8Array | undefined): boolean {
     const listening = this.#listening
@@ -121,13 +129,13 @@ export class EventShares {
     let isShared = false;
     for (const { atMs, beside } of this.#alike({ client, name })) {
       const isTogether = this.#server.wallNow() - atMs < togetherMs;
-      // The client was subscribed there before that node restarted or the connection closed.
+      // The client is resubscribing on that node, after the node restarted or the connection closed.
       const isBack = beside.has(node) && beside.get(node) !== incarnation;
       if (isOver ? !beside.has(node) : !isTogether && !isBack) continue;
       isShared = true;
       beside.set(node, isOver ? undefined : incarnation);
     }
-    // The other subscription may have started later, in which case its node has not heard of this subscription.
+    // Reply to the announcement. If the other node's subscription started later, that node ignored this node's own announcement.
     if (isShared && !isOver && to === undefined) this.#tell({ client, name, to: node });
   }
 }
@@ -136,7 +144,7 @@ function textOf(kind: 'channels' | 'patterns', name: Uint8Array): string {
   return `${kind} ${Buffer.from(name).toString('latin1')}`;
 }
 
-/** The key of a notification, such as `__keyspace@0__:KEY`; undefined for any other message. */
+/** Returns the key that a keyspace notification is about, or undefined for any other message. */
 function keyOf({ channel: name, content, isSharded }: ChannelMessage): Uint8Array | undefined {
   const [start, about] = /^__key(space|event)@\d+__:/.exec(Buffer.from(name).toString('latin1')) ?? [];
   if (start === undefined || isSharded) return undefined;

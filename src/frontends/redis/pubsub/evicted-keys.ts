@@ -1,8 +1,8 @@
 /**
- * Raises the keyspace event `evicted`, for keys that were evicted from a cache.
+ * Raises the keyspace event `evicted` when a key is evicted from a cache.
  *
- * Each replica evicts a key independently. The first live replica raises the event, once a read confirms that the key is missing: the
- * replica may have evicted only an old version of a live key.
+ * Each replica evicts keys independently, so only the key's first live replica raises the event. It first confirms with a read that the key
+ * is missing, because it may have evicted only an old version of a key that still exists.
  */
 
 import type { GoneKeysListener } from '../../../storage/caches/store-caches.ts';

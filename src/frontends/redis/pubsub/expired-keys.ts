@@ -1,10 +1,13 @@
 /**
- * Detects when keys expire, even if no client reads them: for the keyspace event `expired`, and for client-side caching.
+ * Detects when keys expire, even if no client reads them. This drives the keyspace event `expired` and the invalidation of client-side
+ * caches.
  *
- * While a client is interested in all keys, the node tracks each key's expiry: from an initial scan, and then from the change notifications
- * of all nodes. Each node invalidates the caches of its own clients. The event comes from one node: the key's first live replica raises it
- * and informs all other nodes. If that announcement does not arrive in time, the next replica takes over. So the event is raised once, even
- * if a node stalls or crashes, except during a network partition.
+ * While `expired` events or broadcast tracking are enabled, the node tracks the expiry of every key. It scans all keys once, and then
+ * follows the change notifications of all nodes.
+ *
+ * Each node invalidates the caches of its own clients, but only one node raises the event. The key's first live replica raises it and
+ * announces this to all other nodes. If the announcement does not arrive in time, the next replica takes over. So, except during a network
+ * partition, the event is raised once even if a node stalls or crashes.
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -20,30 +23,30 @@ interface Server {
 }
 
 export interface ExpiredKeysOptions {
-  /** Whether a client is interested in all keys. */
+  /** Whether the expiries of all keys need to be tracked. */
   readonly isWanted: () => boolean;
-  /** Called on every node, with the stored key. */
+  /** Called on every node when a key expires. The key is in its stored form. */
   readonly onExpired: (key: Uint8Array) => void;
-  /** Whether the event is enabled. `tell` raises it, and is called on one node only. */
+  /** Whether the `expired` event is enabled. If so, one node calls `tell` to raise it. */
   readonly isEventWanted: () => boolean;
   readonly tell: (key: Uint8Array) => void;
 }
 
 const channel = Buffer.from('expired-keys');
-/** Keys that expire within this interval are checked together. */
+/** The width of a timer bucket. Keys that expire in the same bucket are checked together. */
 const bucketMs = 50;
 /** How long a replica waits for the previous replica to raise the event. */
 const delayPerRankMs = 1_000;
 const retryMs = 500;
-/** Timers don't support much longer delays. */
+/** The maximum delay of one timer. Node's timers overflow at 2^31 ms. */
 const delayMsMax = 2 ** 30;
-/** Each tracked key takes about 200 bytes. */
+/** The maximum number of tracked keys. Each uses about 200 bytes. */
 const keysMax = 1_000_000;
 
 export class ExpiredKeys implements KeyNewsListener {
   readonly #server: Server;
   readonly #options: ExpiredKeysOptions;
-  /** In wall-clock milliseconds. */
+  /** The expiry time of each tracked key, in wall-clock milliseconds. */
   readonly #expiries = new Map<string, number>();
   readonly #buckets = new Map<number, Set<string>>();
   #followsAll = false;
@@ -60,7 +63,7 @@ export class ExpiredKeys implements KeyNewsListener {
     });
   }
 
-  /** Starts or stops following all keys, depending on whether a client wants that. */
+  /** Starts or stops tracking the expiries of all keys, according to `isWanted`. */
   follow(isWanted = this.#options.isWanted()): void {
     if (isWanted === this.#followsAll) return;
     this.#followsAll = isWanted;
@@ -78,7 +81,7 @@ export class ExpiredKeys implements KeyNewsListener {
     void this.#scan();
   }
 
-  /** Schedules a check of a key at its expiry. */
+  /** Schedules a check of a key for the time at which it expires. */
   expect(key: Uint8Array, expiresAtMs: number): void {
     const name = keyText(keyBytes(key));
     if (this.#expiries.size >= keysMax && !this.#expiries.has(name)) return;
@@ -111,7 +114,7 @@ export class ExpiredKeys implements KeyNewsListener {
     });
   }
 
-  /** Checks by a quorum read whether a key has expired, since a write through another node may have replaced the key or its expiry. */
+  /** Confirms with a quorum read that a key has expired, since a write through another node may have replaced the key or its expiry. */
   async #look(name: string, atMs: number): Promise<void> {
     const key = Buffer.from(name, 'latin1');
     const read = await this.#server.node.get({ key });
@@ -137,7 +140,7 @@ export class ExpiredKeys implements KeyNewsListener {
     const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
     const owners = node.placementOf(key).owners.filter((owner) => owner === node.id || up.has(owner));
     const rank = owners.includes(node.id) ? owners.indexOf(node.id) : owners.length;
-    // A node that has stalled must first receive the events that other nodes have raised meanwhile.
+    // If this node has stalled, another node may already have raised the event. Wait longer, so that its announcement can arrive.
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const tell = (): void => {
       if (this.#expiries.get(name) !== atMs) return;

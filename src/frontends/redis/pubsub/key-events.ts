@@ -1,9 +1,9 @@
 /**
- * Keyspace notifications: pub/sub messages on the channels `__keyspace@0__:KEY` and `__keyevent@0__:EVENT` about writes by this node's
- * Redis clients, and about keys that expire or are evicted.
+ * Keyspace notifications: pub/sub messages on the channels `__keyspace@0__:KEY` and `__keyevent@0__:EVENT`. They report writes by this
+ * node's Redis clients, and keys that expire or are evicted.
  *
- * A notification is sent once the write has taken effect, and like any pub/sub message it may be lost. The setting `notify-keyspace-events`
- * is stored as a key, so it applies on all nodes and survives restarts.
+ * A notification is sent once the write has taken effect. Like any pub/sub message, it may be lost. The setting `notify-keyspace-events` is
+ * stored in an internal key, so it applies on all nodes and survives restarts.
  */
 
 import { limits } from '../../../core/limits.ts';
@@ -11,7 +11,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import { newestOf, type WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
 import { keptPrefix } from '../database.ts';
 
-/** The classes of events, in the order in which Redis shows them. */
+/** The flags of the event classes, in the order in which Redis' `CONFIG GET` lists them. */
 const classes = 'g $ l s h z x e t d'.split(' ');
 const known = [...classes, 'n', 'K', 'E', 'm'];
 
@@ -26,16 +26,16 @@ function classOf(event: string): string {
   if (event.startsWith('x')) return 't';
   if (event === 'sortstore') return 'l';
   if (event.startsWith('geo')) return 'z';
-  // `hset`, `sadd`, `zadd` and so on. List events start with `l` or `r`.
+  // Hash, set and sorted set events start with their class flag (`hset`, `sadd`, `zadd`). The remaining events are list events.
   return /^[hsz]/.exec(event)?.[0] ?? 'l';
 }
 
 const settingKey = Buffer.concat([keptPrefix, Buffer.from('notify-keyspace-events')]);
-/** The delay before the setting is read again after a missed quorum. */
+/** The delay before retrying a read of the setting when no quorum is available. */
 const retryMs = 1_000;
 /**
- * The delay between a notification from the watch on the setting's key and the next read of that key. If the key is stored in one record
- * with other keys (a key group), the watch may fire immediately, and also for changes of those other keys.
+ * How long to wait before rereading the setting after the watch on its key fires. The delay limits the read rate: if the key shares a
+ * record with other keys (a key group), the watch may fire immediately, and also fires when those other keys change.
  */
 const newsMs = 100;
 
@@ -46,7 +46,7 @@ interface Server {
 
 export class KeyEvents {
   readonly #server: Server;
-  /** Called when the flags have been set. */
+  /** Called whenever `flags` is assigned. */
   readonly #onFlags: () => void;
   #flags = '';
   /** Whether any events are enabled. */
@@ -58,7 +58,7 @@ export class KeyEvents {
     this.#onFlags = onFlags;
   }
 
-  /** Loads the stored setting, now and whenever a client changes it at any node. */
+  /** Loads the stored setting, and reloads it whenever a client changes it on any node. */
   async follow(): Promise<void> {
     const { node, after } = this.#server;
     // Don't read without a quorum: the failure would be counted as a failed client request.
@@ -79,7 +79,7 @@ export class KeyEvents {
     };
   }
 
-  /** Stores the setting for all nodes. On this node it applies at once. */
+  /** Stores the setting for all nodes. On this node it takes effect immediately. */
   async change(flags: string): Promise<WriteOutcome> {
     const outcome = await this.#server.node.put({ key: settingKey, value: Buffer.from(flags) });
     if (outcome.kind === 'stored') this.flags = flags;
@@ -101,7 +101,7 @@ export class KeyEvents {
     return isAll ? this.#flags.replace(/[^KEm]+/, 'A') : this.#flags;
   }
 
-  /** Returns false for flags that Redis doesn't know. */
+  /** Whether the string contains only flags that Redis accepts. */
   static areFlags(flags: string): boolean {
     return /^[Ag$lshzxetdnKEm]*$/.test(flags);
   }
@@ -113,7 +113,7 @@ export class KeyEvents {
     this.#onFlags();
   }
 
-  /** Publishes the events of a key, given by its name in a database. */
+  /** Publishes the events of a key. `key` is the name that clients use in `database`, not the stored key. */
   tell(key: Uint8Array, events: readonly string[], database: number): void {
     if (!this.isOn) return;
     for (const event of events) {
@@ -125,9 +125,9 @@ export class KeyEvents {
 
   #publish(prefix: string, name: Uint8Array, content: Uint8Array): void {
     const channel = Buffer.concat([Buffer.from(prefix), name]);
-    // A key may be too long for the name of a channel.
+    // Drop the notification if the key makes the channel name too long.
     if (channel.length > limits.keyBytesMax) return;
-    // Copy the content: it is a view into a request, which does not outlive its reply.
+    // Copy the content: it may be a view into the request buffer, which is valid only until the reply is sent.
     void this.#server.node.messages.publish({ channel, content: Buffer.from(content), isSharded: false });
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Buffers the output of a transaction or script until it has taken effect: its pub/sub messages, and its commands for `MONITOR` clients.
+ * Buffers the side effects of a transaction or script until it commits: the pub/sub messages that it publishes, and the commands to report
+ * to `MONITOR` clients.
  */
 
 import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
@@ -12,7 +13,7 @@ import type { ShownCall } from '../admin/shown-words.ts';
 interface Publisher {
   mayUseChannel(channel: Uint8Array): boolean;
   readonly node: { readonly messages: Pick<MessagesApi, 'publish' | 'reachHere'> };
-  /** Absent where no command can run. */
+  /** The server, for reporting to `MONITOR` clients. Absent in contexts that cannot run commands, such as loading a function library. */
   readonly server?: WatchedServer & { readonly monitors: Monitors };
 }
 
@@ -29,8 +30,8 @@ export class Outbox {
   }
 
   /**
-   * Buffers a pub/sub message; returns how many subscribers it would reach at this node now. Throws `CommandError` if the client may not
-   * publish it, and `StoreError` if it is too large.
+   * Buffers a pub/sub message, and returns the number of subscribers on this node that would currently receive it. Throws `CommandError` if
+   * the client may not publish it, and `StoreError` if it is too large.
    */
   add(message: ChannelMessage): number {
     if (!this.#session.mayUseChannel(message.channel))
@@ -40,12 +41,12 @@ export class Outbox {
     return reach;
   }
 
-  /** Buffers a command of a script, for `MONITOR`. */
+  /** Buffers a command that a script has run, for `MONITOR`. */
   noteCall(call: ShownCall): void {
     if (this.#calls.length < callsMax) this.#calls.push(callText(call));
   }
 
-  /** Sends the buffered output. Returns for each pub/sub message the number of subscribers that it reaches. */
+  /** Sends the buffered output. Returns the number of receivers of each pub/sub message. */
   send(): readonly Promise<number>[] {
     const { server } = this.#session;
     for (const call of this.#calls) server?.monitors.tell({ server, address: 'lua' }, call);

@@ -1,8 +1,8 @@
 /**
- * Pub/sub commands, such as `PUBLISH` and `SUBSCRIBE`. Publishers and subscribers may use any nodes.
+ * Pub/sub commands, such as `PUBLISH` and `SUBSCRIBE`. Publishers and subscribers may connect to different nodes.
  *
- * Every node serves every sharded channel (`SSUBSCRIBE`), as it serves every key. Sharded channels have a separate namespace. These
- * commands check the channel permissions themselves.
+ * Every node serves every sharded channel (`SSUBSCRIBE`), just as it serves every key. Sharded channels have a separate namespace. Channel
+ * permissions are checked by the commands in this file.
  */
 
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
@@ -18,7 +18,7 @@ const none = Buffer.alloc(0);
 const pubsubSyntax =
   'CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel ...]';
 
-/** The argument of a subscription, as documentation shows it. */
+/** The argument name for each kind of subscription, as it appears in the command syntax. */
 const namedBy = { channels: 'channel', patterns: 'pattern', shards: 'shardchannel' } as const;
 
 export const messageCommands: readonly Command[] = [
@@ -96,7 +96,7 @@ function subscribing(name: string, kind: SubscriptionKind, summary: string, sinc
         }
         if (subscriptions.total + words.length - 1 > clientLimits.subscriptionsMax) {
           throw new CommandError(
-            `ERR a connection has at most ${clientLimits.subscriptionsMax} subscriptions; use a pattern`,
+            `ERR a connection can have at most ${clientLimits.subscriptionsMax} subscriptions; use a pattern instead`,
           );
         }
         // Clients expect one reply per channel.
@@ -142,7 +142,10 @@ function noPermission(session: Session, name: string): CommandError {
   return new CommandError('NOPERM No permissions to access a channel');
 }
 
-/** Redis counts channels and patterns together. */
+/**
+ * The subscription count that a confirmation reports. As in Redis, channels and patterns are counted together, and sharded channels
+ * separately.
+ */
 function countBeside(subscriptions: Session['subscriptions'], kind: SubscriptionKind): number {
   if (kind === 'shards') return subscriptions.count('shards');
   return subscriptions.count('channels') + subscriptions.count('patterns');

@@ -10,7 +10,7 @@ import { isSentinelChannel } from '../sentinel/sentinel-channels.ts';
 import type { EventShares } from './event-shares.ts';
 import type { User } from '../../access/users.ts';
 
-/** The connection that has the subscriptions. */
+/** The connection that owns the subscriptions. */
 interface Listener extends Connection {
   readonly node: { readonly messages: Pick<MessagesApi, 'subscribe' | 'unsubscribe'> };
   readonly server: Connection['server'] & { readonly eventShares: EventShares };
@@ -21,7 +21,7 @@ interface Listener extends Connection {
 
 export class SessionSubscriptions implements Subscriber {
   readonly #session: Listener;
-  /** Names by their text, with a character for each byte. */
+  /** The subscribed channels and patterns of each kind, keyed by their name as a latin1 string. */
   readonly #names: Readonly<Record<SubscriptionKind, Map<string, Buffer>>> = {
     channels: new Map(),
     patterns: new Map(),
@@ -53,7 +53,7 @@ export class SessionSubscriptions implements Subscriber {
     );
   }
 
-  /** Throws `KEY_TOO_LARGE`. */
+  /** Adds a subscription. Throws `KEY_TOO_LARGE` if the name is too long. */
   add(kind: SubscriptionKind, name: Buffer): void {
     this.#session.node.messages.subscribe(kind, name, this);
     // Copy the name: it is a view into a larger request, which would otherwise stay in memory.
@@ -79,7 +79,7 @@ export class SessionSubscriptions implements Subscriber {
 
   receive(message: ChannelMessage, pattern: Uint8Array | undefined): void {
     const { channel, content, isSharded } = message;
-    // The user may have lost the permission. Check on delivery, since a subscriber sends no requests that could be refused.
+    // The user's permission may have been revoked. Check it on delivery, since a subscriber may never send another request.
     if (!this.#hasRight(pattern === undefined ? 'channels' : 'patterns', pattern ?? channel)) {
       if (isSentinelChannel(isSharded ? 'shards' : 'channels', pattern ?? channel)) return;
       return this.#session.hangUp('not_allowed');

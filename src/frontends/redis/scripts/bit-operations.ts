@@ -1,10 +1,10 @@
-/** `bit`, the Lua library of 32-bit operations that Redis gives to scripts: https://bitop.luajit.org/api.html */
+/** `bit`, the library of 32-bit operations that Redis provides to Lua scripts: https://bitop.luajit.org/api.html */
 
 import { numberArgument } from './lua-arguments.ts';
 import type { HostFunction } from './lua-machine.ts';
 import type { LuaStack } from './lua-stack.ts';
 
-/** Adding this constant rounds a number, and leaves its lowest 32 bits in the lower half of the double. */
+/** Adding this constant to a number rounds it to an integer, and leaves the integer's low 32 bits in the low half of the double. */
 const rounding = 2 ** 52 + 2 ** 51;
 const double = new DataView(new ArrayBuffer(8));
 
@@ -30,7 +30,7 @@ export const bitOperations: Readonly<Record<string, HostFunction>> = {
   },
 };
 
-/** An operation on one argument, on two, or folded over all arguments. */
+/** Builds a host function from a bit operation. `count` is its number of arguments: 1, 2, or Infinity to fold over all arguments. */
 function onBits(name: string, count: number, operate: (left: number, right: number) => number): HostFunction {
   return (stack) => {
     const last = count === 2 ? 2 : Math.min(count, stack.top);

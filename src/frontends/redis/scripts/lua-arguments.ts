@@ -1,17 +1,17 @@
 /**
- * Reads the arguments of host functions as Lua's own libraries do: strings, such as those in `ARGV`, are coerced to numbers, and numbers to
- * strings (Lua 5.1 reference manual, section 2.2.1).
+ * Reads the arguments of host functions (JavaScript functions that Lua calls). As in Lua's own libraries, strings such as those in `ARGV`
+ * are coerced to numbers, and numbers to strings (Lua 5.1 reference manual, section 2.2.1).
  */
 
 import { LuaError, type LuaStack } from './lua-stack.ts';
 
-/** Throws `LuaError` unless the argument is a number or a numeric string. */
+/** Reads a number argument. Throws `LuaError` unless it is a number or a numeric string. */
 export function numberArgument(stack: LuaStack, index: number, name: string): number {
   if (stack.isNumberAt(index)) return stack.numberAt(index);
   throw badArgument(index, name, `number expected, got ${typeAt(stack, index)}`);
 }
 
-/** `numberArgument` without its fraction; `absent` if the argument is missing or nil. */
+/** Reads a number argument and truncates it to an integer. If the argument is missing or nil, returns the default `absent`, if given. */
 export function integerArgument(stack: LuaStack, index: number, name: string, absent?: number): number {
   if (absent !== undefined && (index > stack.top || stack.typeAt(index) === 'nil')) return absent;
   return Math.trunc(numberArgument(stack, index, name));
@@ -22,7 +22,7 @@ export function bytesArgument(stack: LuaStack, index: number, name: string): Buf
   return stack.bytesAt(index);
 }
 
-/** `bytesArgument` as text, with a character for each byte. */
+/** Like `bytesArgument`, but returns a latin1 string (one character per byte). */
 export function textArgument(stack: LuaStack, index: number, name: string): string {
   checkText(stack, index, name);
   return stack.textAt(index);

@@ -1,9 +1,8 @@
 /**
- * `cjson`, which scripts use to keep structured values in strings:
- * https://kyne.com.au/~mark/software/lua-cjson-manual.html
+ * `cjson`, the JSON library that Redis provides to Lua scripts: https://kyne.com.au/~mark/software/lua-cjson-manual.html
  *
- * JSON's null is `cjson.null`. An empty table becomes `{}`; only one that was decoded with
- * `decode_array_with_array_mt(true)`, or has `cjson.array_mt` as its metatable, becomes `[]`.
+ * JSON's null is `cjson.null`. An empty table is encoded as `{}`. It is encoded as `[]` only if it was decoded with
+ * `decode_array_with_array_mt(true)`, or has `cjson.array_mt` as its metatable.
  */
 
 import { isError } from '../../../core/errors.ts';
@@ -12,9 +11,12 @@ import type { HostFunction } from './lua-machine.ts';
 import { textArgument } from './lua-arguments.ts';
 import { LuaError, type LuaStack } from './lua-stack.ts';
 
-/** Marks the metatable of arrays. */
+/** The metatable field that marks a table as a JSON array. */
 const arrayMark = '__is_json_array';
-/** The first character of the placeholder for a number that JSON can't express. Lua strings are bytes, so they never contain it. */
+/**
+ * The prefix of the placeholder string that stands for a non-JSON number, such as `nan`, during decoding. It cannot collide with real data,
+ * because Lua strings contain only characters up to U+00FF.
+ */
 const numberMark = '\u2007';
 const int32Max = 2 ** 31 - 1;
 
@@ -29,15 +31,18 @@ const escapes: Readonly<Record<string, string>> = {
   '\r': '\\r',
 };
 
-/** Settings that scripts can change. Each run begins with these. */
+/** The default `cjson` settings. Every script run starts with them. */
 export const jsonDefaults = {
-  /** An array is excessively sparse if its length exceeds both `sparseLength` and `sparseRatio` times its number of items. */
+  /**
+   * Whether an excessively sparse array is encoded as an object instead of raising an error. An array is excessively sparse if its length
+   * exceeds both `sparseLength` and `sparseRatio` times its number of items.
+   */
   convertsSparse: false,
   sparseRatio: 2,
   sparseLength: 10,
   encodeDepth: 1_000,
   decodeDepth: 1_000,
-  /** Digits of a number; Lua itself writes 14. */
+  /** The number of significant digits in an encoded number. Lua's own formatting also uses 14. */
   digits: 14,
   encodesInvalid: false as boolean | 'null',
   decodesInvalid: true,
@@ -45,7 +50,7 @@ export const jsonDefaults = {
 type Settings = typeof jsonDefaults;
 
 export class JsonLibrary {
-  /** A script may change the settings. The next script starts with the defaults. */
+  /** The current settings. A script may change them, but the next script starts with the defaults. */
   settings: Settings = { ...jsonDefaults };
   readonly functions: Readonly<Record<string, HostFunction>> = {
     'cjson.encode': (stack) => {
@@ -101,7 +106,7 @@ export class JsonLibrary {
   }
 }
 
-/** An optional integer argument; `present` if it is omitted. */
+/** Reads an optional integer argument. Returns `present`, the current setting, if the argument is omitted. */
 function integerAt(
   stack: LuaStack,
   name: string,
@@ -201,7 +206,7 @@ function encodeTable(stack: LuaStack, settings: Settings, depth: number): string
   return `{${parts.join(',')}}`;
 }
 
-/** The length of the table on top if it is a list; undefined for an object. */
+/** Returns the length of the table on top of the stack if it should be encoded as a JSON array, or undefined for a JSON object. */
 function lengthOfArray(stack: LuaStack, settings: Settings): number | undefined {
   const { convertsSparse, sparseRatio, sparseLength } = settings;
   const { count, last } = stack.countFields();
@@ -222,14 +227,14 @@ function isMarkedAsArray(stack: LuaStack): boolean {
   return isArray;
 }
 
-/** Pushes the value of a JSON text. If `arrayMetatable` is given, every array gets the metatable at that stack index. */
+/** Parses JSON and pushes the result. If `arrayMetatable` is given, every array gets the metatable at that stack index. */
 function pushJson(
   stack: LuaStack,
   text: string,
   arrayMetatable: number | undefined,
   { decodeDepth, decodesInvalid }: Settings,
 ): void {
-  // Each character must be one byte, so Unicode escapes are converted to UTF-8 first.
+  // Lua strings hold one byte per character, so convert Unicode escapes to UTF-8 bytes first.
   const bytes = text.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, bytesOfEscape);
   let value: unknown;
   try {
@@ -245,7 +250,7 @@ function pushJson(
   pushValue(stack, value, { arrayMetatable, depthLeft: decodeDepth, depthMax: decodeDepth });
 }
 
-/** Matches a string, which stays unchanged, or a number that C accepts and JSON does not. */
+/** Matches a number that C accepts but JSON does not. It also matches whole strings, so that their contents are left unchanged. */
 const foreignNumber = /"(?:[^"\\]|\\.)*"|-?(?:0x[\da-f]+|nan|inf(?:inity)?|0\d[\d.e+-]*)(?![\w.])/gi;
 
 function markedNumber(text: string): string {

@@ -1,12 +1,12 @@
 /**
- * A sandboxed Lua 5.1 VM, the version that Redis uses, in a WebAssembly module. It can access only its own memory and the host functions
- * that it is given.
+ * A sandboxed VM for Lua 5.1 (the version that Redis uses), running in a WebAssembly module. It can access only its own memory and the host
+ * functions that it is given.
  *
- * Every run starts from the same memory snapshot. So a script's changes to globals, libraries or the state of `math.random` don't outlive
- * it, and runs are deterministic. Time and memory are limited: a run that exceeds a limit is aborted with a `CommandError`.
+ * Every run starts from the same memory snapshot. So a script's changes to globals, libraries or the state of `math.random` do not outlive
+ * the run, and runs are deterministic. A run that exceeds its time or memory limit is aborted with a `CommandError`.
  *
- * A long run pauses every few milliseconds, so that the process can do other work. Lua can pause between any two instructions, but not
- * inside a callback of one of its C functions, such as `pcall`, `table.sort` or `string.gsub`.
+ * A long run pauses every few milliseconds, so that the process can do other work. Lua can pause between any two instructions, except in
+ * code that is called from a C function, such as `pcall`, `table.sort` or `string.gsub`.
  */
 
 import { readFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { operationClock } from '../long-operation.ts';
 import { LuaError, LuaMemory, LuaStack, outOfMemory, type LuaApi } from './lua-stack.ts';
 import { meteredModule } from './metered-module.ts';
 
-/** The part of the platform's WebAssembly that is used here; the types of Node lack it. */
+/** The subset of the WebAssembly API that this file uses. Node's type definitions do not include it. */
 declare const WebAssembly: {
   readonly Module: {
     new (bytes: Uint8Array<ArrayBuffer>): LuaModule;
@@ -57,31 +57,34 @@ interface LuaExports extends LuaApi {
   readonly luaopen_debug: (state: number) => number;
 }
 
-/** A snapshot of a VM's memory. It can be restored into any VM, since all VMs are initialized identically. */
+/** A snapshot of a VM's memory. It can be restored into any VM, since all VMs are initialised identically. */
 export type KeptMemory = readonly { readonly start: number; readonly bytes: Uint8Array }[];
 
-/** A host function that scripts can call: it reads its arguments from the stack, pushes results, and returns their number. */
+/** A host function that scripts can call. It reads its arguments from the stack, pushes its results, and returns the number of results. */
 export type HostFunction = (stack: LuaStack) => number;
 
-/** The import that metered loops call periodically. Nothing else calls it: it belongs to Lua's clock, which is not exposed. */
+/**
+ * The WebAssembly import that instrumented loops call periodically to check the time limit. It is free for this purpose, because only Lua's
+ * clock uses it, and scripts cannot access that clock.
+ */
 const asks = '_emscripten_get_now_is_monotonic';
 const pageBytes = 64 * 1024;
 const emptyPage = Buffer.alloc(pageBytes);
-/** A memory copy of this size takes as long as many loop iterations, so it triggers a time check. */
+/** A memory copy of at least this size triggers a time check, because it takes as long as many loop iterations. */
 const longCopyBytes = pageBytes;
 /** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
 const countMask = 8;
 /**
- * The byte offset of `nCcalls`, the number of nested C calls, in a `lua_State`. `baseCcalls`, that number when the thread was resumed,
- * follows it (lstate.h of Lua 5.1).
+ * The byte offset of `nCcalls`, the number of nested C calls, in a `lua_State`. The next field is `baseCcalls`, the value of `nCcalls` when
+ * the thread was resumed (lstate.h of Lua 5.1).
  */
 const waitingCallsAt = 52;
 /** If a thread can't pause now, the hook tries again after this many instructions. */
 const instructionsUntilNextTry = 1_000;
-/** Thrown to unwind to the innermost protected call of Lua. */
-const longJump = new Error('a jump in Lua');
+/** Emulates C's `longjmp`: it is thrown to unwind to the innermost protected call in Lua. */
+const longJump = new Error('Lua longjmp');
 
-/** Compiled once for all VMs of the process. */
+/** The Lua WebAssembly module, compiled once and shared by all VMs in the process. */
 let compiled: LuaModule | undefined;
 
 export class LuaMachine {
@@ -90,7 +93,8 @@ export class LuaMachine {
   readonly #functions: readonly HostFunction[];
   readonly main: LuaStack;
   /**
-   * The Lua thread (coroutine) in which scripts run, since only a coroutine can yield. The first `resume` calls the function on its stack.
+   * The Lua thread (coroutine) in which scripts run. They need one because only a coroutine can yield. The first `resume` calls the
+   * function on the thread's stack.
    */
   readonly thread: LuaStack;
   readonly #threadState: number;
@@ -100,18 +104,18 @@ export class LuaMachine {
   /** The memory at the start of every run. */
   readonly #snapshot: KeptMemory;
   readonly #stackStart: number;
-  /** When the current time slice began, in CPU time. */
+  /** The process's CPU time at the start of the current time slice. */
   #beganMs = 0;
   /** Whether the run is still in its first time slice. */
   #isNew = false;
-  /** When to check the time again. */
+  /** The monotonic time at which the next time check is due. */
   #checkMs = Infinity;
   #mayPause = false;
   #hasPaused = false;
 
   /**
-   * `prelude` runs once, with a table of `functions` as its argument. Its results are on the stack in every
-   * run.
+   * `prelude` is Lua source that runs once, with a table of `functions` as its argument. Its return values are on the stack at the start of
+   * every run.
    */
   constructor(functions: Readonly<Record<string, HostFunction>>, prelude: string) {
     const module = (compiled ??= compileLua());
@@ -153,7 +157,7 @@ export class LuaMachine {
     this.#snapshot = this.#copy();
   }
 
-  /** Copies the memory below the C stack, and the heap above it. */
+  /** Takes a snapshot of the memory, excluding the C stack. The static data lies below that stack, and the heap above it. */
   #copy(): KeptMemory {
     // Find the last non-zero word of the heap. Most of the heap is unused, so whole pages are compared first.
     let heapEnd = this.#memory.bytes.length;
@@ -165,7 +169,7 @@ export class LuaMachine {
     ].map(({ start, end }) => ({ start, bytes: new Uint8Array(this.#memory.bytes.subarray(start, end)) }));
   }
 
-  /** Takes a snapshot after `prepare`, from which later runs can start. Undefined if `prepare` made the memory grow. */
+  /** Runs `prepare`, then returns a snapshot from which later runs can start. Returns undefined if the VM's memory has grown. */
   keep(prepare: () => void): KeptMemory | undefined {
     // Zero the heap first, so that leftovers of earlier runs are not copied into the snapshot.
     this.#memory.bytes.fill(0, this.#stackStart);
@@ -174,7 +178,7 @@ export class LuaMachine {
     return this.hasGrown ? undefined : this.#copy();
   }
 
-  /** Starts a run from the initial snapshot, or from a snapshot of `keep`. Returns the stack of `main`. */
+  /** Starts a run from the initial snapshot, or from a snapshot that `keep` returned. Returns the main Lua stack. */
   start(memory: KeptMemory = this.#snapshot): LuaStack {
     for (const { start, bytes } of memory) this.#memory.bytes.set(bytes, start);
     this.#lua.stackRestore(this.#stackStart);
@@ -183,9 +187,9 @@ export class LuaMachine {
     return this.main;
   }
 
-  /** Starts or resumes the function on the stack of `thread`. Returns `paused`, or on completion 0 or a Lua error code. */
+  /** Starts or resumes the function on the stack of `thread`. Returns `paused` if it yielded, 0 on success, or a Lua error code. */
   resume(): 'paused' | number {
-    // Reading the CPU time is a system call, so don't repeat it for the first slice.
+    // `start` has already read the CPU time for the first time slice. Do not repeat that system call.
     if (!this.#isNew) this.#beginPart();
     this.#isNew = false;
     this.#mayPause = true;
@@ -201,7 +205,7 @@ export class LuaMachine {
     this.#checkMs = operationClock.monotonicMs() + clientLimits.partMsMax;
   }
 
-  /** Whether a run has made the memory grow. Memory is released only with the whole VM. */
+  /** Whether a run has grown the memory. WebAssembly memory cannot shrink, so it is freed only when the VM is discarded. */
   get hasGrown(): boolean {
     return this.#memory.bytes.length > this.#initialBytes;
   }
@@ -251,7 +255,8 @@ export class LuaMachine {
 
   #imports(module: LuaModule): Imports {
     const imports: Imports = {};
-    // Stub all imports for files, clocks and the environment with -1 ("not permitted"). The Lua libraries that use them are not loaded.
+    // Replace all file, clock and environment imports with stubs that return -1 ("not permitted"). The Lua libraries that use them are not
+    // loaded.
     for (const { module: from, name } of WebAssembly.Module.imports(module)) {
       (imports[from] ??= {})[name] = () => -1;
     }
@@ -298,7 +303,7 @@ function compileLua(): LuaModule {
   return new WebAssembly.Module(meteredModule(readFileSync(file), asks));
 }
 
-/** WebAssembly function signatures. */
+/** WebAssembly function signatures in binary format: (i32) → i32, and (i32, i32) → no result. */
 const oneToOne = [0x01, 0x7f, 0x01, 0x7f];
 const twoToNone = [0x02, 0x7f, 0x7f, 0x00];
 

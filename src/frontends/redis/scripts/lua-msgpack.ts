@@ -1,4 +1,4 @@
-/** `cmsgpack`, the MessagePack library that Redis gives to scripts: https://github.com/msgpack/msgpack/blob/master/spec.md */
+/** `cmsgpack`, the MessagePack library that Redis provides to Lua scripts: https://github.com/msgpack/msgpack/blob/master/spec.md */
 
 import type { HostFunction } from './lua-machine.ts';
 import { badArgument, bytesArgument, integerArgument } from './lua-arguments.ts';
@@ -39,7 +39,9 @@ export const msgpackFunctions: Readonly<Record<string, HostFunction>> = {
   },
 };
 
-/** Unpacks up to `limit` values from `offset` on. The first result is the offset of the next value, or -1 at the end. */
+/**
+ * Unpacks up to `limit` values, starting at `offset`. The first Lua result is the offset of the next value, or -1 at the end of the input.
+ */
 function unpackFrom(
   stack: LuaStack,
   { limit, offset }: { readonly limit: number; readonly offset: number },
@@ -159,7 +161,7 @@ function take(reader: Reader, length: number): Buffer {
   return reader.bytes.subarray(reader.at - length, reader.at);
 }
 
-/** Pushes the next value. */
+/** Decodes the next value and pushes it onto the Lua stack. */
 function unpack(stack: LuaStack, reader: Reader): void {
   const code = take(reader, 1).readUInt8();
   const length = (bytes: number): number => take(reader, bytes).readUIntBE(0, bytes);
@@ -190,7 +192,7 @@ function unpack(stack: LuaStack, reader: Reader): void {
       return stack.push(take(reader, 2 ** (code - 0xd0)).readIntBE(0, 2 ** (code - 0xd0)));
     case 0xd3:
       return stack.push(Number(take(reader, 8).readBigInt64BE()));
-    // Bytes and text are the same in Lua.
+    // Lua has one string type, so MessagePack's bin and str types both decode to it.
     case 0xc4:
     case 0xc5:
     case 0xc6:

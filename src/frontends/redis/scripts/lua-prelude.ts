@@ -1,5 +1,5 @@
 /**
- * The Lua code that runs once before any script. It builds the libraries of Redis from the host functions, and removes everything that
+ * The Lua code that runs once before any script. It builds Redis' Lua libraries from the host functions, and removes everything that
  * could escape the sandbox. It returns four values: a function that adds the source position to an error, `math.randomseed`, the table of
  * globals (read-only for scripts), and `string.dump`.
  */
@@ -25,10 +25,10 @@ function json.decode_array_with_array_mt(enabled)
   json.decode = enabled and function(text) return decode(text, array) end or decode
 end
 json._NAME, json._VERSION = 'cjson', '2.1.0'
--- The buffer is never kept.
+-- This setting has no effect, because the encoder never reuses a buffer.
 function json.encode_keep_buffer(keep) return keep ~= false end
 
--- A C long has 64 bits in Redis, but only 32 here, which is too few for millisecond timestamps.
+-- A C long has 64 bits in Redis but 32 here, too few for millisecond timestamps. So string.format and tonumber emulate 64 bits.
 local format, floor, tonumber, count = string.format, math.floor, tonumber, select
 local function long(flags, kind, value)
   if kind == 'd' or kind == 'i' or kind == 'u' then
@@ -70,7 +70,7 @@ end
 -- The clock does not advance while a script runs.
 os = { clock = function() return 0 end }
 
--- Source text only: bytecode could crash the interpreter.
+-- Load only source text, because bytecode could crash the interpreter.
 function loadstring(text, name)
   if type(text) == 'string' and text:byte() == 27 then return nil, 'bytecode cannot be loaded' end
   return compile(text, name or text)
@@ -84,7 +84,7 @@ function load(read, name)
   return loadstring(table.concat(parts), name or '=(load)')
 end
 
--- An error of a command is a table, but a script that catches it gets the text.
+-- A failed command raises a table, but pcall returns only the error text to the script.
 local function caught(ok, ...)
   local failure = ...
   if not ok and type(failure) == 'table' and type(failure.err) == 'string' then return false, failure.err end
@@ -112,7 +112,7 @@ function redis.log(...)
   if level < 0 or level > 3 then error({ err = 'ERR Invalid debug level.' }) end
 end
 function redis.replicate_commands() return true end
--- As without a debugger.
+-- These behave as they do in Redis when no debugger is attached.
 function redis.breakpoint() return false end
 function redis.debug() end
 function redis.acl_check_cmd() error({ err = 'ERR redis.acl_check_cmd is not supported' }) end
@@ -170,7 +170,7 @@ local function complete(thread, failure)
   end
   return failure
 end
--- The garbage of a run is discarded with its memory, so the first collection waits until the heap has grown tenfold.
+-- Memory is reset for every run, which discards all garbage. So delay the first collection until the heap has grown tenfold.
 collectgarbage('setpause', 1000)
 collectgarbage()
 collectgarbage('setpause', 200)

@@ -1,5 +1,5 @@
 /**
- * Converts replies of commands to values of Lua and back, by the rules of Redis:
+ * Converts between command replies and Lua values, following the rules of Redis:
  * https://redis.io/docs/latest/develop/programmability/lua-api/#data-type-conversion
  */
 
@@ -8,7 +8,7 @@ import { arrayReply, type ProtocolVersion, type Reply } from '../reply.ts';
 import type { LuaStack } from './lua-stack.ts';
 import type { WholeNumber } from '../../values/whole-number.ts';
 
-/** Pushes a reply as a Lua value. `protocol` is 3 if the script has chosen RESP3 by `redis.setresp`. */
+/** Pushes a reply as a Lua value. `protocol` is 3 if the script has selected RESP3 with `redis.setresp`. */
 export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersion): void {
   const isNew = protocol === 3;
   switch (reply.kind) {
@@ -79,8 +79,8 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
 }
 
 /**
- * Pops the top value as a reply to the client. Throws `LuaError` for tables that are nested too deeply. Boolean replies exist only if the
- * script has chosen RESP3.
+ * Pops the top value and converts it to a reply. Throws `LuaError` for tables that are nested too deeply. A Lua boolean becomes a boolean
+ * reply only if the script has selected RESP3.
  */
 export function popReply(stack: LuaStack, protocol: ProtocolVersion): Reply {
   const reply = replyOnTop(stack, protocol);
@@ -88,7 +88,7 @@ export function popReply(stack: LuaStack, protocol: ProtocolVersion): Reply {
   return reply;
 }
 
-/** Pushes a table with one field, whose value `pushValue` pushes. */
+/** Pushes a table with a single field. The `pushValue` callback must push the field's value. */
 function pushField(stack: LuaStack, name: string, pushValue: () => void): void {
   stack.pushTable();
   stack.push(name);
@@ -122,7 +122,7 @@ function replyOnTop(stack: LuaStack, protocol: ProtocolVersion): Reply {
   }
 }
 
-/** A number without its fraction. A number beyond 64 bits becomes -2^63, as in C. */
+/** Truncates a number to an integer. A number outside the signed 64-bit range becomes -2^63, as in C. */
 function wholeOf(value: number): WholeNumber {
   if (Number.isSafeInteger(Math.trunc(value))) return Math.trunc(value) + 0;
   return Math.abs(value) < 2 ** 63 ? BigInt(value) : -(2n ** 63n);
@@ -158,7 +158,7 @@ function replyOfTable(stack: LuaStack, protocol: ProtocolVersion): Reply {
   return { kind: 'array', items };
 }
 
-/** Reads a field of the table on top, if it is of this type. */
+/** Reads a field of the table on top of the stack. Returns undefined unless the field has the given type. */
 function fieldOf<Value>(
   stack: LuaStack,
   name: string,

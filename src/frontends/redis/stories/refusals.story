@@ -1,7 +1,7 @@
 # commands that a leaderless store cannot support are refused, with an alternative
 
 FLUSHALL
-    -ERR FLUSHALL is switched off, since it deletes all keys of the cluster. To allow it, set "redisFlush": true in nodes.json and restart the nodes
+    -ERR FLUSHALL is disabled because it deletes all keys in the cluster. To enable it, set "redisFlush": true in nodes.json and restart the nodes
 CONFIG SET save ""
     +OK
 CONFIG SET save "900 1"

@@ -232,7 +232,7 @@ SET c 7
     +OK
     +QUEUED
     *1
-    -ERR FLUSHALL is switched off, since it deletes all keys of the cluster. To allow it, set "redisFlush": true in nodes.json and restart the nodes
+    -ERR FLUSHALL is disabled because it deletes all keys in the cluster. To enable it, set "redisFlush": true in nodes.json and restart the nodes
 > MULTI | SET c 0 | DISCARD | GET c
     +OK
     +QUEUED
