@@ -569,7 +569,7 @@ describe('failover', () => {
 
   test('an address or key of the wrong type gets a clear error, also in plain JavaScript', async () => {
     const [unset, row] = [undefined, 7] as unknown as [string, string];
-    assert.throws(() => connect(unset), /a node needs an address such as/);
+    assert.throws(() => connect(unset), /invalid node address: expected a URL such as/);
     await assert.rejects(
       scripted(['n1'], []).db.get(row),
       /a key must be a string or a Uint8Array, not number/,

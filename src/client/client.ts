@@ -6,10 +6,9 @@
  *   const cart = await db.get<Cart>('cart/1');   // { value, version } or undefined
  *   await db.merge<string[]>('tags/1', unionOfSets);   // for keys that keep siblings
  *
- * It needs only `fetch`, so it runs in Node, Deno, Bun, edge runtimes and browsers. Any node serves any request, and the
- * client fails over when a node does not reply (`failover.ts`). A write that may or may not have been applied, and cannot be
- * retried safely, rejects with a `StoreError` whose `outcome` is `unknown`. The application must decide what to do, because
- * a blind retry could overwrite another client's later write.
+ * It needs only `fetch`, so it runs in Node, Deno, Bun, edge runtimes and browsers. Any node serves any request, and the client fails over
+ * when a node does not reply (`failover.ts`). If a write may have been applied and is not safe to retry, it rejects with a `StoreError`
+ * whose `outcome` is `unknown`. The application must decide what to do, because a blind retry could overwrite another client's later write.
  */
 
 import { ChangedKeys } from './changed-keys.ts';
@@ -124,7 +123,7 @@ export interface Sibling<Value> {
   readonly writtenAtMs: number;
 }
 
-/** How long `once` remembers a call by default. */
+/** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
 
 /** The result of a write or delete. */
@@ -133,7 +132,7 @@ export interface Written {
   readonly version: string;
   /** The number of replicas that had the write on disk when the node replied. The other replicas still receive it. */
   readonly acknowledged: number;
-  /** Only for keys that keep siblings: the causal context. Pass it as `context` to the write that should replace this value. */
+  /** The causal context, present only for keys that keep siblings. To replace this value, pass it as `context` to the next write. */
   readonly context?: string;
 }
 
@@ -182,8 +181,8 @@ export class Client {
   }
 
   /**
-   * Watches several keys, or all keys with a `prefix`. Yields an outcome like those of `getMany` for each key, and again whenever
-   * a key changes. All watches of a client share one connection.
+   * Watches several keys, or all keys with a `prefix`. Yields a `ReadOutcome` for each key, and then one for each change of a key. All
+   * watches of a client share one connection.
    */
   async *watchMany<Value = unknown>(
     keys: Iterable<Key> | { readonly prefix: string },
@@ -195,7 +194,7 @@ export class Client {
 
   async *#watched<Value>(watched: Watched, options: WatchOptions): AsyncGenerator<ReadOutcome<Value>, void> {
     const { r, as, signal, everyMs = 1_000 } = options;
-    if (!(everyMs >= 1)) throw new RangeError('everyMs must be a time of 1 ms or more');
+    if (!(everyMs >= 1)) throw new RangeError('everyMs must be at least 1 ms');
     const tools: WatchTools = {
       failover: this.#failover,
       changed: isolatesRequests ? new ChangedKeys(this.#failover) : this.#changed,
@@ -233,15 +232,15 @@ export class Client {
   /** Returns whether a key exists, without transferring its value. */
   async has(key: Key, options: ReadOptions = {}): Promise<boolean> {
     checkOptions('has', options);
-    // `*` matches any value, so only an error has a body. HEAD would omit the error's details.
+    // `*` matches any value, so the node replies without the value. HEAD would do that too, but would also omit the body of an error.
     const headers = { 'If-None-Match': '*' };
     const answer = await this.#ask({ method: 'GET', key, options, headers, query: { r: options.r } });
     return answer.status !== 404;
   }
 
   /**
-   * Writes a value: a string as text, a `Uint8Array` as bytes, anything else as JSON. On a plain key the last write wins, unless
-   * `ifVersion` or `ifAbsent` makes the write a compare-and-set.
+   * Writes a value: a string as text, a `Uint8Array` as bytes, anything else as JSON. Unless the key keeps siblings, the last write wins.
+   * Pass `ifVersion` or `ifAbsent` for a compare-and-set.
    */
   async put<Value>(key: Key, value: Storable<Value>, options: WriteOptions = {}): Promise<Written> {
     checkOptions('put', options);
@@ -323,14 +322,14 @@ export class Client {
     const answer = await this.#ask({ method: 'POST', key, options, query });
     const text = new TextDecoder().decode(answer.body);
     const value = typeof by === 'bigint' ? BigInt(text) : Number(text);
-    // Without this header, the node recognized a retry and only read the value.
+    // If this header is missing, the node recognised a retry of an applied addition, and returned the current value without adding again.
     const isRead = !answer.headers.has('x-replicas-answered');
     return { value, ...versionOf(answer), ...(isRead ? { mayBeLater: true } : {}) };
   }
 
   /**
    * Atomic read-modify-write: replaces a value with the result of `change`, and returns the new value. If another client writes the key
-   * first, `change` runs again on the newer value. For a key that hundreds of clients update at once, use `add` or a Lua script.
+   * first, `change` runs again on the newer value. For a key that hundreds of clients update concurrently, use `add` or a Lua script.
    */
   async update<Value = unknown>(
     key: Key,
@@ -405,7 +404,7 @@ export class Client {
   ): Promise<Result> {
     const names = [...new Map(Array.from(keys, (key) => [pathOf(key), key])).values()];
     return await untilUndisturbed(this.#failover, names, options, async (inTime) => {
-      // These reads are not a snapshot: the commit checks that all versions are still current.
+      // These reads are not a consistent snapshot. That is safe, because the commit checks that all versions are still current.
       const read = names.map(async (key) => ({ key, found: await this.#readToReplace(key, inTime()) }));
       const transaction = new OpenTransaction(await Promise.all(read), options.as);
       const result = await change(transaction);
@@ -422,8 +421,9 @@ export class Client {
   }
 
   /**
-   * Like `transact`, but idempotent. The same transaction stores the result under the key `id`, and a later call with that `id` returns the
-   * stored result instead of running `change`. A call that writes nothing stores no result. Rejects if `id` holds other data.
+   * Like `transact`, but idempotent. The transaction also stores the result of `change` under the key `id`. A later call with the same `id`
+   * returns the stored result instead of running `change`. If `change` writes nothing, no result is stored. Rejects if the key `id` holds a
+   * value that `once` did not write.
    */
   async once<Result>(
     id: Key,
@@ -447,8 +447,8 @@ export class Client {
   }
 
   /**
-   * Runs `work` under a distributed lock on this key, and returns its result or error. The lock is renewed while `work` runs,
-   * and released afterwards. Rejects with `LOCKED` if another client still holds the lock after `waitMs`.
+   * Runs `work` while holding a distributed lock on `key`, and returns its result or rethrows its error. The lock is renewed while `work`
+   * runs, and released afterwards. Rejects with `LOCKED` if another client still holds the lock after `waitMs`.
    */
   async lock<Result>(
     key: Key,
@@ -481,8 +481,8 @@ export class Client {
   }
 
   /**
-   * A fixed-window rate limiter. Counts one use, such as a visitor's request, and reports whether it is allowed: at
-   * most `count` uses within `perMs` milliseconds of the first use. Rejected uses are not counted.
+   * A fixed-window rate limiter. Each call counts one use, such as a visitor's request, and reports whether the use is allowed. A window
+   * starts with its first use, lasts `perMs` milliseconds and allows `count` uses. Rejected uses are not counted.
    */
   async limit(key: Key, options: LimitOptions): Promise<Limited> {
     checkOptions('limit', options);
@@ -544,9 +544,9 @@ export class Client {
   /**
    * Merges the siblings of a key into one value, writes it, and returns it.
    *
-   * `merge` receives the values oldest first, or an empty list if the key does not exist, and returns `undefined` to delete them.
-   * The write replaces only those values: a concurrent write stays as a sibling until the next merge. Clients therefore never
-   * wait for each other or retry on a conflict. Nothing is written if there is one value and `merge` leaves it unchanged.
+   * The `merge` function receives the values oldest first, or an empty list if the key does not exist. It may return `undefined` to delete
+   * them. The write replaces only the values that were read, so a concurrent write remains as a sibling until the next merge. Clients
+   * therefore never wait for each other or retry on a conflict. Nothing is written if there is one value and `merge` leaves it unchanged.
    */
   merge<Value = unknown>(
     key: Key,
@@ -588,7 +588,7 @@ export class Client {
       const { acknowledged: _, ...version } = await this.#write(key, written, write);
       return { value, ...version };
     } catch (error) {
-      // A conflict means that the values have expired since the read.
+      // A conflict means that the siblings have expired since they were read.
       const isOver = error instanceof StoreError && error.outcome === 'conflict';
       if (isOver && this.#failover.remainingMs(deadline) > 0) return await this.merge(key, merge, options);
       if (only !== undefined) throw error;
@@ -622,8 +622,8 @@ export class Client {
   }
 
   /**
-   * Publishes a pub/sub message to the subscribers of a channel on all nodes, and returns how many it
-   * reached. Strings and bytes are sent unchanged, anything else as JSON.
+   * Publishes a pub/sub message to the subscribers of a channel on all nodes, and returns the number of subscribers that received it.
+   * Strings and bytes are sent unchanged, anything else as JSON.
    */
   async publish(
     channel: Key,
@@ -661,7 +661,7 @@ export class Client {
   }
 }
 
-/** A value that cannot be decoded is an error for its key only. */
+/** Decodes the response for one watched key. A decoding error is returned in the outcome, so that it does not affect other keys. */
 function readOutcomeOf<Value>(key: Key, answer: Sent, as: ReadOptions['as']): ReadOutcome<Value> {
   try {
     return { key, result: foundIn(answer, as) as Found<Value> | undefined };

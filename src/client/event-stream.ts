@@ -2,7 +2,7 @@
 
 import type { Failover, Sent } from './failover.ts';
 
-/** A node sends an event or a keep-alive at least every 15 seconds. */
+/** How long a stream may be silent before it is closed. A node sends an event or a keep-alive at least every 15 seconds. */
 const silenceMsMax = 40_000;
 
 /** Passes the data of each event to the listener until the stream closes, breaks or times out, or the signal aborts. */

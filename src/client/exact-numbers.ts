@@ -1,15 +1,15 @@
 /**
  * Preserves the digits of JSON numbers through a read-modify-write.
  *
- * `JSON.parse` rounds 1234567890123456789, and turns 1.0 into 1. The application's function gets ordinary numbers, and each
- * number that it leaves unchanged is written back with its original text. A number is recognized by its position: its field
- * in the same object, or in a copy at the same path. A high-precision number is also recognized by its value, wherever it was
+ * `JSON.parse` rounds 1234567890123456789, and turns 1.0 into 1. The application's update function receives ordinary numbers, and each
+ * number that it leaves unchanged is written back with its original text. An unchanged number is recognised by its position: it is in the
+ * same field of the same object, or at the same path in a copy. A high-precision number is also recognised by its value, even if it has
  * moved. If several stored numbers round to that value and the position is ambiguous, the write is rejected.
  */
 
 import { StoreError } from './store-error.ts';
 
-/** A part of a value that was read. */
+/** A stored JSON value, or a value nested in it, as it was read. */
 interface Original {
   /** The value as it was parsed, before the application could mutate it. */
   readonly value: unknown;
@@ -21,18 +21,18 @@ interface Original {
 
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-/** The numbers of all values that one call has read. */
+/** Remembers the original text of the numbers in all values that one client call has read. */
 export class ExactNumbers {
-  /** The original of each object that the application received. */
+  /** Maps each object or array that the application received to its `Original`. */
   readonly #originals = new WeakMap<object, Original>();
-  /** The original of each whole stored value. */
+  /** Maps each stored value to the `Original` of its top-level JSON value. */
   readonly #roots = new Map<object, Original>();
   readonly #textsOfLong = new Map<number, Set<string>>();
-  /** Values that are not indexed yet. No index is needed while every number serializes back to its original text. */
+  /** Values that are not indexed yet. Indexing is deferred until a number is found that would not serialise back to its original text. */
   readonly #pending: { readonly stored: object; readonly text: string; readonly value: unknown }[] = [];
   #isNeeded = false;
 
-  /** Notes that the application gets `value`, which was parsed from `text`, the content of `stored`. */
+  /** Registers a value before it is passed to the application. `text` is the content of `stored`, and `value` was parsed from `text`. */
   note(stored: object, text: string, value: unknown): void {
     this.#pending.push({ stored, text, value });
     this.#isNeeded ||= hasRewrittenNumber(text);
@@ -46,8 +46,8 @@ export class ExactNumbers {
   }
 
   /**
-   * Serializes a new value with the original digits. `plain` is its ordinary JSON, and `replaced` the
-   * stored value that it replaces. Throws `VALUE_INVALID` for an ambiguous number.
+   * Serialises a new value, restoring the original text of unchanged numbers. `plain` is `JSON.stringify(value)`, and `replaced` is the
+   * stored value that is being overwritten. Throws `VALUE_INVALID` if the original text of a number is ambiguous.
    */
   restore(value: unknown, plain: string, replaced: object | undefined): string {
     if (!this.#isNeeded) return plain;
@@ -91,8 +91,8 @@ export class ExactNumbers {
     const [first, second] = candidates ?? [];
     if (!isAmbiguous) return first;
     const message =
-      `${first} and ${second} are the same number in JavaScript, and the update moves one of them: ` +
-      "update the value with { as: 'text' }, or store such numbers as strings";
+      `${first} and ${second} are the same number in JavaScript, so their digits cannot be restored after the update moved one. ` +
+      "Update the value with { as: 'text' }, or store such numbers as strings";
     throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
   }
 }
@@ -107,7 +107,9 @@ function isString(token: string): boolean {
   return token.startsWith('"');
 }
 
-/** Whether a number may have been rounded, and has so many digits that no application computes it by chance. */
+/**
+ * Whether a number is high-precision: parsing may have rounded it, and it has too many digits for an application to compute it by chance.
+ */
 function isLong(number: number): boolean {
   if (Number.isSafeInteger(number)) return false;
   return Math.abs(number) > Number.MAX_SAFE_INTEGER || Number(number.toPrecision(12)) !== number;
@@ -125,8 +127,8 @@ function memberOf(original: Original | undefined, name: string): Original | unde
 }
 
 /**
- * Array positions are trusted only if the existing items are unchanged (appending is allowed), or if a single item was edited and kept its
- * high-precision numbers.
+ * Clears `isCertain` if an array may have been reordered. Positions are still trusted if the existing items are unchanged (appending is
+ * allowed), or if only one item was edited and its high-precision numbers are unchanged.
  */
 function checkedOrder(part: object, original: Original | undefined): Original | undefined {
   if (original?.isCertain !== true || !Array.isArray(part) || !Array.isArray(original.value)) return original;

@@ -3,11 +3,11 @@
  * key (`replica-routing.ts`), then to the configured nodes.
  *
  * - A read fails over after any network or server error.
- * - A write fails over if it was certainly not applied: the connection was refused, or the node replied `not-applied`.
- *   It also fails over if it can apply only once: the node identified its attempts (`X-Retry-Of`), or the write is conditional
- *   on a version. A write with a causal context fails over too, because it replaces only the siblings in that context.
- *   Any other failed write rejects with `outcome: 'unknown'`.
- * - A node that may be dead is probed before it gets a write (`node-liveness.ts`).
+ * - A write fails over if it was certainly not applied: the connection was refused, or the node replied `not-applied`. It also fails over
+ *   if it cannot be applied twice: the node returned ids to deduplicate the retry (`X-Retry-Of`), or the write is conditional on a version.
+ *   A write with a causal context fails over too, because it replaces only the siblings in that context. Any other failed write rejects
+ *   with `outcome: 'unknown'`.
+ * - A node that may be down is probed before a write is sent to it (`node-liveness.ts`).
  * - After every node has failed, the client backs off and starts again, until the call times out.
  */
 
@@ -21,7 +21,7 @@ export interface ClientEnvironment {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
   /** A monotonic clock, in milliseconds. */
   readonly now: () => number;
-  /** Unix time in milliseconds. Used for the deadline (`X-Counts-Until`) of the first write. */
+  /** Unix time in milliseconds. Used to compute write deadlines (`X-Counts-Until`) until a response reveals the nodes' time. */
   readonly wallNow?: () => number;
   /** Starts a timer, and returns a function that cancels it. */
   readonly after: (delayMs: number, callback: () => void) => () => void;
@@ -32,17 +32,17 @@ export interface ClientEnvironment {
 export interface Sending {
   readonly method: string;
   readonly path: string;
-  /** The request goes to the replicas of this key first. */
+  /** The key of the request, if any. Its replicas are tried first. */
   readonly key?: string | Uint8Array | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;
-  /** Whether a write is safe to retry: a duplicate cannot overwrite another client's write. */
+  /** Whether a write is safe to retry because a duplicate cannot overwrite another client's write. */
   readonly isRepeatable?: boolean;
   /** Whether the response is a stream, which stays open until its reader closes it. */
   readonly isStream?: boolean;
-  /** Whether the request is read-only. By default, its method decides. */
+  /** Whether the request is read-only. Defaults to true for GET and HEAD. */
   readonly isRead?: boolean;
   /** Extracts an error from the body of a response with a success status. */
   readonly failureIn?: (answer: Sent) => Failure | undefined;
@@ -59,33 +59,33 @@ export interface Sent {
 }
 
 export interface Failure {
-  /** Its `outcome` describes only this attempt. */
+  /** The error. Its `outcome` describes only this attempt, not earlier ones. */
   readonly error: StoreError;
   /** Whether a retry, on another node or later, may succeed. */
   readonly isWorthAnother: boolean;
-  /** The node's `X-Retry-Of` header: the attempts that may have been applied. */
+  /** The node's `X-Retry-Of` header: the ids of the attempts that may have been applied. */
   readonly retryOf?: string | undefined;
-  /** For a key that keeps siblings: the causal context with which the next attempt replaces this attempt's value. */
+  /** The causal context to send with the retry, so that it replaces any sibling that this attempt has written. */
   readonly context?: string | undefined;
-  /** Whether the node replied `not-applied`, which also covers the attempts listed in the request's `X-Retry-Of`. */
+  /** Whether the node replied `not-applied`. That reply also holds for the earlier attempts in the request's `X-Retry-Of`. */
   readonly isSaidToBeNowhere?: boolean;
 }
 
 const defaultTimeoutMs = 10_000;
 /**
- * Timeout of one attempt of a retryable request. A healthy node replies within two seconds, even without a quorum.
- * Large values get extra time for slow links. The timeout doubles each time all nodes have failed.
+ * Timeout of one attempt of a retryable request. A healthy node replies within two seconds, even if it cannot reach a quorum. Large values
+ * get extra time, to allow for slow links. The timeout doubles each time all nodes have failed.
  */
 const attemptMsMax = 3_000;
 const slowBytesPerMs = 100;
-/** Timeout of `sendToFirst`, whose requests are only an optimization. */
+/** Timeout of `sendToFirst`. It is short because those requests are only an optimisation. */
 const firstAnswerMsMax = 500;
-/** Timeout of `GET /ring`. It is short because a program cannot exit while it waits for a member whose address drops packets. */
+/** Timeout of `GET /ring`. It is short because a request to an unresponsive node keeps the process from exiting until the timeout. */
 const ringMsMax = 1_000;
 /** Backoff after all nodes have failed. It starts short, in case a node is only restarting. */
 const restMsMin = 50;
 const restMsMax = 1_000;
-/** The maximum delay of `setTimeout`. A longer delay, such as a `timeoutMs` of `Infinity`, would fire at once. */
+/** The maximum delay of `setTimeout`. A longer delay, such as a `timeoutMs` of `Infinity`, would fire immediately. */
 const timerMsMax = 2 ** 31 - 1;
 
 const platform: ClientEnvironment = {
@@ -101,7 +101,7 @@ const platform: ClientEnvironment = {
 
 interface Attempt {
   readonly remainingMs: number;
-  /** The number of times that all nodes have failed. */
+  /** How many times this call has already tried all configured nodes without success. */
   readonly round: number;
   readonly retryOf?: string | undefined;
   readonly context?: string | undefined;
@@ -121,11 +121,11 @@ export class Failover {
   readonly #headers: Readonly<Record<string, string>>;
   /** The index of the configured node that is currently in use. */
   #present: number;
-  /** The number of responses from all nodes. */
+  /** The total number of responses received from any node. */
   #answers = 0;
   /**
-   * The nodes' wall clock minus `now`, estimated from the timestamp of the last write, or before that from
-   * the local wall clock. Undefined after a node has rejected a deadline based on it.
+   * The offset from the monotonic clock (`now`) to the nodes' wall clock. It is estimated from the timestamp of the last acknowledged
+   * write, and initially from the local wall clock. It is reset to undefined if a node wrongly sees a deadline as expired.
    */
   #nodesAheadMs: number | undefined;
   /** The nodes' wall clock minus the local wall clock. Unlike `now`, the wall clock keeps running while the machine sleeps. */
@@ -143,7 +143,7 @@ export class Failover {
     },
   ) {
     if (nodes.length === 0)
-      throw new TypeError('connect needs the address of a node, such as http://127.0.0.1:9001');
+      throw new TypeError('connect() requires at least one node address, such as http://127.0.0.1:9001');
     this.#nodes = nodes.map((node) => nodeOf(node, options));
     this.#environment = options.environment ?? platform;
     const usesPlatformFetch = this.#environment === platform;
@@ -152,10 +152,10 @@ export class Failover {
     this.#headers = options.headers ?? {};
     const { now, wallNow } = this.#environment;
     this.#nodesAheadMs = wallNow === undefined ? undefined : wallNow() - now();
-    // A random start spreads clients with the same list over its nodes.
+    // Start at a random node, so that clients with the same node list spread their load.
     this.#present = Math.floor(this.#environment.random() * nodes.length);
-    // Routing is off by default in runtimes whose `fetch` does not report why it failed. There, most writes need a probe first, and probing
-    // each replica would cost more than routing saves.
+    // Routing to replicas is off by default in runtimes whose `fetch` does not report why it failed. In those runtimes most writes need a
+    // health probe first, and probing each replica would cost more than routing saves.
     const { routeToReplicas = usesPlatformFetch && reportsRefusals } = options;
     if (!routeToReplicas || isolatesRequests) return;
     this.#routing = new ReplicaRouting({
@@ -180,19 +180,19 @@ export class Failover {
     return updateQueues;
   }
 
-  /** Rejects with a `StoreError`, or with the reason of the signal. */
+  /** Sends a request, with failover and retries. Rejects with a `StoreError`, or with the abort reason of the request's signal. */
   async send(request: Sending): Promise<Sent> {
     const { now } = this.#environment;
     const deadline = this.deadlineAfter(request.timeoutMs);
     let restMs = restMsMin;
-    /** Attempts that may have been applied: `retryOf` lists those that a node identified, and `isAnyLost` is set if there are more. */
+    /** `retryOf` holds the ids of earlier attempts that may have been applied. `isAnyLost` is set if such an attempt has no id. */
     let retryOf: string | undefined;
     let isAnyLost = false;
     let context: string | undefined;
-    /** The error to report. An error from a node is preferred, since it says more than a network error. */
+    /** The error to report. An error returned by a node is preferred, since it is more informative than a network error. */
     let telling: StoreError | undefined;
     const replicas = request.key === undefined ? [] : (this.#routing?.nodesFor(request.key) ?? []);
-    // Only failures of configured nodes count toward a pass over all nodes.
+    // The replicas are tried first, while `failures` is zero or negative. Only failures of configured nodes count towards the backoff.
     for (let failures = 1 - replicas.length; ; failures++) {
       request.signal?.throwIfAborted();
       const node = replicas[failures - 1 + replicas.length] ?? this.#nodes[this.#present] ?? noNode;
@@ -201,12 +201,12 @@ export class Failover {
       const remainingMs = deadline - now();
       const attempt = this.#probedAttempt(node, request, { remainingMs, round, retryOf, context });
       const answer = await attempt.catch((reason: unknown) => {
-        // The caller aborted the call, perhaps because this node hangs.
+        // The caller aborted the call. If no response has arrived meanwhile, this node may be hung, so switch to the next node.
         if (this.#answers === answersBefore) this.#leave(node);
         throw reason;
       });
       if (!('error' in answer)) return answer;
-      // Switch nodes even if this call stops here: the next call would hit the same failure.
+      // Switch nodes even if this call will not retry, because the next call would hit the same failure.
       if (answer.isWorthAnother || answer.error.outcome === 'unknown') this.#leave(node);
       const isOpen =
         answer.error.outcome === 'unknown' ||
@@ -227,8 +227,8 @@ export class Failover {
   }
 
   /**
-   * Requests a stream from the node whose URL sorts first, so all clients with the same list choose the same
-   * node. Does not fail over. Returns undefined if the node fails or does not reply soon.
+   * Requests a stream from the node whose URL sorts first, so that all clients with the same node list choose the same node. Does not fail
+   * over. Returns undefined if the request fails or times out.
    */
   async sendToFirst(
     request: Pick<Sending, 'method' | 'path' | 'headers' | 'body' | 'signal'>,
@@ -256,11 +256,11 @@ export class Failover {
     return deadline - this.#environment.now();
   }
 
-  /** The time left until `wallMs`, by the best estimate of the nodes' clocks. */
+  /** The milliseconds left until the nodes' clocks reach the Unix time `wallMs`, as estimated by this client. */
   wallMsUntil(wallMs: number): number {
     const { now, wallNow = now } = this.#environment;
     const byWallMs = wallNow() + this.#nodesAheadOfWallMs;
-    // The wall clock may have been set back, and the monotonic clock may have paused.
+    // Use the later of two estimates, because the wall clock may have been set back, and the monotonic clock may have paused.
     return wallMs - Math.max(byWallMs, now() + (this.#nodesAheadMs ?? -Infinity));
   }
 
@@ -291,7 +291,7 @@ export class Failover {
     await this.rest(this.#environment.random() * longestMs, signal);
   }
 
-  /** Sends a write only to a node that is known to be up. */
+  /** Makes one attempt. Before a write to a node that may be down, probes the node with `GET /health`. */
   async #probedAttempt(node: Node, request: Sending, attempt: Attempt): Promise<Sent | Failure> {
     if (!writes(request) || !this.#liveness.needsProbe(node.base, this.#environment.now()))
       return await this.#attempt(node, request, attempt);
@@ -299,8 +299,8 @@ export class Failover {
     const deadline = this.deadlineAfter(remainingMs);
     const probe = { method: 'GET', path: '/health', signal: request.signal };
     const answer = await this.#attempt(node, probe, { remainingMs, round });
-    // Only a failure that did not come from the node itself counts: an unhealthy node may still coordinate writes. A 4xx is ignored too,
-    // since a proxy may not forward `/health`.
+    // Skip the node only after a network error, a timeout or a proxy's 5xx. A node that reports itself unhealthy may still coordinate
+    // writes, and a 4xx may only mean that a proxy does not forward `/health`.
     if ('error' in answer && answer.isWorthAnother && !isOfNode(answer.error))
       return { error: withOutcome(answer.error, 'not-applied'), isWorthAnother: true };
     return await this.#attempt(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
@@ -324,7 +324,7 @@ export class Failover {
     try {
       const response = await this.#environment.fetch(base + path, {
         method,
-        // A value comes with its stored content type; an error comes as JSON.
+        // Ask for errors as JSON. A value is returned with its stored content type.
         headers: {
           Accept: 'application/json, */*;q=0.5',
           ...login,
@@ -353,7 +353,7 @@ export class Failover {
       }
       const bytes = new Uint8Array(await response.arrayBuffer());
       const { status, headers: answered } = response;
-      // A 404 from a proxy, or for an unknown path, says nothing about a key.
+      // Only a 404 with `X-Replicas-Answered` means that the key does not exist. Any other 404 is from a proxy or for an unknown path.
       const isRead =
         !isWrite &&
         (status === 304 ||
@@ -373,7 +373,8 @@ export class Failover {
       if (status >= 500 && !isOfNode(refusal.error)) this.#liveness.noteFailure(base);
       const isTooLate = refusal.error.code === 'REQUEST_TIMEOUT' && 'X-Counts-Until' in countsUntil;
       if (!isTooLate) return refusal;
-      // The node saw the deadline as passed while the client is still waiting, so the clock estimate is wrong. Retry without a deadline.
+      // The node reports that the deadline has passed, but the client has not timed out. The clock estimate must be wrong, so retry without
+      // a deadline.
       this.#nodesAheadMs = undefined;
       return { ...refusal, isWorthAnother: true };
     } catch (cause) {
@@ -382,7 +383,7 @@ export class Failover {
       const isNowhere = !isWrite || wasNeverSent(cause);
       const outcome = isWrite ? (isNowhere ? 'not-applied' : 'unknown') : undefined;
       const [code, what] = ending.signal.aborted
-        ? ['TIMEOUT', 'did not answer in time']
+        ? ['TIMEOUT', 'did not reply in time']
         : ['UNREACHABLE', `can't be reached: ${reasonOf(cause)}`];
       return {
         error: new StoreError(code, `${base} ${what}`, { outcome, cause }),
@@ -398,7 +399,7 @@ export class Failover {
   #countsUntil(timeoutMs: number): Readonly<Record<string, string>> {
     if (this.#nodesAheadMs === undefined) return {};
     const untilMs = this.#environment.now() + timeoutMs + this.#nodesAheadMs;
-    // Round the deadline of long timeouts, so that consecutive requests have identical headers, which a node parses only once.
+    // If the timeout is long, round the deadline down. Consecutive requests then have identical headers, which a node parses only once.
     const stepMs = timeoutMs < 1_000 ? 1 : 100;
     const text = String(Math.floor(untilMs / stepMs) * stepMs);
     return /^\d{1,15}$/.test(text) ? { 'X-Counts-Until': text } : {};
@@ -478,7 +479,7 @@ function isOfNode({ code }: StoreError): boolean {
   return !/^(?:UNREACHABLE|TIMEOUT|HTTP_\d+)$/.test(code);
 }
 
-/** Converts an error response of a node, or of a proxy in front of it, to a `Failure`. */
+/** Converts an error response from a node or a proxy to a `Failure`. */
 function refusalOf(
   { status, headers }: Response,
   body: Uint8Array,
@@ -522,7 +523,7 @@ function fieldsOf(text: string): Readonly<Record<string, unknown>> {
   }
 }
 
-/** Error codes of Node, Deno and Bun for a connection that never opened. Browsers and workerd report no cause. */
+/** Matches the errors with which Node, Deno and Bun report a failure to connect. Browsers and workerd do not report the cause. */
 const neverSent =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|tcp connect error/;
 
@@ -530,9 +531,9 @@ function wasNeverSent(error: unknown): boolean {
   return neverSent.test(reasonOf(error));
 }
 
-/** Joins the messages of an error and its causes, since `fetch failed` alone says nothing. */
+/** Joins the messages of an error and its causes, since `fetch failed` alone is not informative. */
 function reasonOf(error: unknown): string {
-  // Not `instanceof Error`: in jest the errors of `fetch` are of another realm.
+  // `instanceof Error` would fail under Jest, where the errors of `fetch` come from another JavaScript realm.
   if (typeof error !== 'object' || error === null || !('message' in error)) return String(error);
   const { code, cause, message } = error as { code?: unknown; cause?: unknown; message: unknown };
   const text = String(message);
@@ -541,8 +542,8 @@ function reasonOf(error: unknown): string {
 }
 
 /**
- * Normalizes an address: `localhost:9001` and `http://localhost:9001/` are the same node. Credentials in the URL
- * move to a header, because `fetch` rejects them there and error messages must not show them.
+ * Normalises an address, so that `localhost:9001` and `http://localhost:9001/` are the same node. Moves credentials from the URL to a
+ * header, because `fetch` rejects URLs with credentials, and error messages must not show them.
  */
 function nodeOf(
   node: string,
@@ -570,16 +571,16 @@ function nodeOf(
   return { base, headers: { Authorization: `Basic ${btoa(String.fromCharCode(...bytes))}` } };
 }
 
-/** Parses a node's address. The `TypeError` for an invalid address omits it, since it may contain a password. */
+/** Parses a node's address. Throws a `TypeError` if it is invalid. The message omits the address, which may contain a password. */
 function urlOf(node: unknown): URL {
-  // Plain JavaScript may pass an unset variable.
+  // An untyped JavaScript caller may pass `undefined`, such as an unset environment variable.
   const address = typeof node === 'string' ? node.trim() : '';
   const url = /^[a-z][a-z\d+.-]*:\/\//i.test(address) ? address : `http://${address}`;
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   const isNode = parsed !== undefined && /^https?:$/.test(parsed.protocol) && !/[?#]/.test(parsed.href);
   if (isNode && !/\/kv\/*$/.test(parsed.pathname)) return parsed;
   throw new TypeError(
-    'a node needs an address such as http://127.0.0.1:9001, without /kv or a query; percent-encode ?, # and / in a password',
+    'invalid node address: expected a URL such as http://127.0.0.1:9001, without /kv or a query. In a password, percent-encode ?, # and /',
   );
 }
 

@@ -11,18 +11,18 @@ export type Key = string | Uint8Array;
 /** A value and its version. */
 export interface Found<Value> {
   readonly value: Value;
-  /** Identifies this version. Pass it as `ifVersion` for a compare-and-set, or as `after` to order a write after it. */
+  /** The version id. Pass it as `ifVersion` for a compare-and-set, or as `after` to order a later write after this version. */
   readonly version: string;
   /** When the value expires, as Unix time in milliseconds by the nodes' clocks. Absent if it has no TTL. */
   readonly expiresAtMs?: number;
-  /** Only for keys that keep siblings: the causal context. Pass it as `context` to the write that should replace this value. */
+  /** The causal context, present only for keys that keep siblings. To replace this value, pass it as `context` to the next write. */
   readonly context?: string;
 }
 
 /** The result of `add`. */
 export interface Sum<Value> extends Found<Value> {
   /**
-   * Set if the first response was lost. The addition was applied once, but `value` may include later
+   * True if the response was lost and the request was retried. The addition was applied exactly once, but `value` may include later
    * additions, so another client may have received the same number.
    */
   readonly mayBeLater?: true;

@@ -5,8 +5,8 @@ import type { Key } from './found.ts';
 const unreserved = /[A-Za-z0-9_~-]/;
 
 /**
- * Percent-encodes all but letters, digits, `_`, `~` and `-`. Dots are encoded because a path segment `.` or `..` would be
- * normalized in transit. Throws for a string with a lone surrogate, which has no UTF-8 encoding.
+ * Percent-encodes every byte except ASCII letters, digits, `_`, `~` and `-`. Dots are encoded because a path segment `.` or `..` would be
+ * normalised in transit. Throws for a string with a lone surrogate, which has no UTF-8 encoding.
  */
 export function pathOf(key: Key): string {
   const bytes = bytesOf(key);
@@ -18,7 +18,7 @@ export function pathOf(key: Key): string {
   return path;
 }
 
-/** Plain JavaScript may pass any type, such as a numeric row id. */
+/** Converts a key to bytes. The type is checked because an untyped JavaScript caller may pass anything, such as a numeric row id. */
 function bytesOf(key: unknown): Uint8Array {
   if (key instanceof Uint8Array) return key;
   if (typeof key !== 'string')

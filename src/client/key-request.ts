@@ -15,7 +15,7 @@ export interface KeyRequest {
   readonly isRepeatable?: boolean;
 }
 
-/** Rejects as `Failover.send` does, and with a `TypeError` for a key that `fetch` can't send. */
+/** Sends a request for one key. Rejects like `Failover.send`, or with a `TypeError` if `fetch` cannot send the key. */
 export async function sendForKey(failover: Failover, request: KeyRequest): Promise<Sent> {
   const { method, key, options, query, headers = {}, body } = request;
   const { mode, signal, timeoutMs } = options;
@@ -27,8 +27,8 @@ export async function sendForKey(failover: Failover, request: KeyRequest): Promi
     throw new TypeError('fetch cannot request the keys "." and "..": it treats them as relative paths');
   }
   const path = `/kv/${encoded}${parameters.length === 0 ? '' : `?${parameters.join('&')}`}`;
-  // Writes with `If-Match` or a causal context are safe to retry: a replaced version never matches again, and a sibling write replaces only
-  // the values in its context.
+  // Writes with `If-Match` are safe to retry, because a replaced version never matches again. So are writes with a causal context, because
+  // they replace only the siblings in that context.
   const isRepeatable =
     request.isRepeatable ?? (headers['If-Match'] !== undefined || options.context !== undefined);
   return await failover.send({ method, path, key, headers, body, signal, timeoutMs, isRepeatable });
@@ -39,7 +39,7 @@ export function conditionsOf(options: DeleteOptions): Record<string, string> {
   const { after, ifVersion, context } = options;
   if (after !== undefined && context !== undefined) {
     throw new TypeError(
-      'after and context cannot be combined: after is for plain keys, context for keys that keep siblings',
+      'the options "after" and "context" cannot be combined: use "context" for keys that keep siblings, and "after" for other keys',
     );
   }
   if ('ifVersion' in options && !ifVersion) {

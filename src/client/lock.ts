@@ -1,11 +1,11 @@
 /**
  * A distributed lock: a value that is written only if the key is absent, and that expires unless it is renewed.
  *
- * Each holder writes a unique name. If a write gets no response, the holder reads the key, and if it finds its name, writes it
- * again with a compare-and-set. Only an acknowledged write counts as holding the lock.
+ * The value is the holder's unique name. A client holds the lock only after an acknowledged write. If a write gets no response, the client
+ * reads the key. If the key contains its own name, the client rewrites the key with a compare-and-set.
  *
- * A stalled process cannot notice in time that its lock has expired. To be safe from such a process, a resource must reject
- * any fencing token lower than the highest it has seen (Kleppmann, "How to do distributed locking", 2016).
+ * A stalled process cannot notice in time that its lock has expired. To guard against this, the protected resource must reject any fencing
+ * token lower than the highest it has seen (Kleppmann, "How to do distributed locking", 2016).
  */
 
 import type { Failover } from './failover.ts';
@@ -13,17 +13,17 @@ import { StoreError } from './store-error.ts';
 
 export interface LockOptions {
   /**
-   * The lock expires this many milliseconds after its last renewal, so a crashed holder cannot keep it.
-   * A live holder renews it, so the work may take longer. Default: 30 seconds.
+   * The lock expires this many milliseconds after its last renewal, so a crashed holder cannot keep it. The client renews the lock
+   * automatically, so the work may take longer than the TTL. Default: 30 seconds.
    */
   readonly ttlMs?: number;
   /** How long to wait while another client holds the lock; 0 tries once. Default: 10 seconds. */
   readonly waitMs?: number;
-  /** Aborts the wait for the lock. Once the lock is held, it aborts the `signal` that the work received. */
+  /** Aborts the wait for the lock. After the lock is acquired, the abort is forwarded to `Held.signal`. */
   readonly signal?: AbortSignal;
 }
 
-/** The argument of a function that runs under a lock. */
+/** The argument passed to a function that runs under a lock. */
 export interface Held {
   /** The fencing token: a string that sorts after the token of every earlier holder. */
   readonly fence: string;
@@ -54,14 +54,17 @@ const ttlMsDefault = 30_000;
 const waitMsDefault = 10_000;
 /** Maximum polling interval while another client holds the lock. */
 const lookMsMax = 500;
-/** Maximum pause between two attempts to renew. */
+/** Maximum backoff between attempts to renew or release the lock. */
 const retryMsMax = 100;
 /** Maximum time spent on releasing a lock. If that fails, the lock expires by its TTL. */
 const releaseMsMax = 3_000;
-/** Minimum timeout of one request. Timeouts are short to leave time for failover, but must allow for a normal response. */
+/**
+ * Minimum timeout of one request. Request timeouts are a fraction of the TTL, to leave time for failover, but must still be long enough for
+ * a normal response.
+ */
 const timeoutMsMin = 250;
 
-/** Rejects with `LOCKED` if another client keeps the lock; otherwise returns the result or error of the work. */
+/** Acquires the lock, runs `work`, and releases the lock. Rejects with `LOCKED` if another client still holds the lock after `waitMs`. */
 export async function workUnderLock<Result>(
   lock: { readonly key: LockKey; readonly failover: Failover },
   work: (held: Held) => Result | Promise<Result>,
@@ -100,11 +103,11 @@ class LockHolder {
   readonly #failover: Failover;
   readonly #ttlMs: number;
   readonly #name: string;
-  /** The last version that this holder knows to be its own. */
+  /** The latest version of the key that this holder is known to have written. */
   #version = '';
-  /** Set if a write got no response, so the key may hold this holder's name. */
+  /** True if the last write got no response, so the key may contain this holder's name. */
   #isUnsure = false;
-  /** No other client can hold the lock before this time. It is counted from the start of the last successful write. */
+  /** The earliest time at which the lock can expire: one TTL after the start of the last successful write. */
   #deadline = 0;
 
   constructor(key: LockKey, failover: Failover, ttlMs: number) {
@@ -126,9 +129,9 @@ class LockHolder {
         if (wasLate && this.#failover.remainingMs(deadline) <= 0)
           throw new StoreError(
             'LOCK_LOST',
-            'the nodes reply too slowly for a lock with this ttlMs; raise it',
+            'acquiring the lock used up most of its TTL because the nodes are slow; increase ttlMs',
           );
-        // Slow nodes have used up the lock's TTL, so renew it before the work starts.
+        // The write was so slow that most of the TTL has elapsed, so renew the lock before the work starts.
         wasLate = true;
         over = this.#version;
         continue;
@@ -147,7 +150,7 @@ class LockHolder {
     }
   }
 
-  /** Renews the lock until the signal aborts, or the lock may be lost. Never rejects. */
+  /** Keeps renewing the lock until `ending` aborts. Calls `onLost` and stops if the lock may have been lost. Never rejects. */
   async renewUntil(ending: AbortSignal, onLost: () => void): Promise<void> {
     const stopping = new AbortController();
     const stop = (): void => stopping.abort();
@@ -174,7 +177,7 @@ class LockHolder {
     }
   }
 
-  /** Releases the lock if it is still held and a node replies. Never rejects. */
+  /** Releases the lock if it is still held. This is best effort, and never rejects. */
   async release(): Promise<void> {
     const leftMs = Math.min(this.#failover.remainingMs(this.#deadline), releaseMsMax);
     const giving = new AbortController();
@@ -187,28 +190,31 @@ class LockHolder {
         await this.#failover.restAtMost(retryMsMax, giving.signal);
       }
     } catch {
-      // The work is done, and the lock will expire.
+      // Ignore the failure: the work is done, and the lock will expire.
     } finally {
       cancel();
     }
   }
 
-  /** Releases a lock that an unacknowledged write may have acquired, so that other clients need not wait for its TTL. Never rejects. */
+  /**
+   * Cleans up after a failed `acquire`. If an unacknowledged write did take the lock, releases it, so that other clients need not wait for
+   * its TTL. Never rejects.
+   */
   async withdraw(): Promise<void> {
     if (!this.#isUnsure) return;
     try {
-      // The write may still be in flight.
+      // Wait first, because the write may still be in flight.
       await this.#failover.rest(lookMsMax, undefined);
       const { signal } = new AbortController();
       if (!(await this.#isStillHeld({ signal, timeoutMs: releaseMsMax }))) return;
       this.#deadline = this.#failover.deadlineAfter(this.#ttlMs);
       await this.release();
     } catch {
-      // The lock will expire.
+      // Ignore the failure: the lock will expire.
     }
   }
 
-  /** How much longer the lock is certainly held, minus a quarter of the TTL, which gives the work time to stop. */
+  /** How much longer the work may safely run: the time until the lock can expire, minus a quarter of the TTL for the work to stop. */
   get #safeMs(): number {
     return this.#failover.remainingMs(this.#deadline) - this.#ttlMs / 4;
   }
@@ -223,7 +229,7 @@ class LockHolder {
     }
   }
 
-  /** Retries until the outcome is known or the signal aborts. Returns false if the lock is lost. */
+  /** Renews the lock, retrying until the outcome is known or the signal aborts. Returns false if the lock is lost. */
   async #renew(signal: AbortSignal): Promise<boolean> {
     const timeout = { signal, timeoutMs: Math.max(this.#ttlMs / 8, timeoutMsMin) };
     for (;;) {
@@ -238,7 +244,7 @@ class LockHolder {
     }
   }
 
-  /** Reads the key. If it still holds this holder's name, remembers its version. */
+  /** Reads the key, and returns whether it still contains this holder's name. If so, updates `#version`. */
   async #isStillHeld(timeout: LockTimeout): Promise<boolean> {
     const found = await this.#key.read(timeout);
     if (found?.name !== this.#name) return false;
@@ -246,7 +252,10 @@ class LockHolder {
     return true;
   }
 
-  /** Returns undefined if the lock is now held for another TTL, or else the conflict or unknown-outcome error. */
+  /**
+   * Acquires or renews the lock with one conditional write. Returns undefined on success. Returns the error if its outcome is `conflict` or
+   * `unknown`, and throws any other error.
+   */
   async #write(over: string | undefined, timeout: LockTimeout): Promise<StoreError | undefined> {
     const deadline = this.#failover.deadlineAfter(this.#ttlMs);
     this.#isUnsure = true;
@@ -262,12 +271,12 @@ class LockHolder {
   }
 }
 
-/** Whether the key may have a different version now, possibly from the failed write itself. */
+/** Whether a write failed with the outcome `conflict` or `unknown`. In both cases, the key's version may have changed. */
 function isOpen(error: unknown): error is StoreError {
   return error instanceof StoreError && (error.outcome === 'conflict' || error.outcome === 'unknown');
 }
 
-/** Pads the timestamp and the counter of a version, so that fencing tokens sort as strings. */
+/** Converts a version to a fencing token. Its timestamp and counter are zero-padded, so that tokens can be compared as strings. */
 function fenceOf(version: string): string {
   return version.replace(
     /^(\d+)-(\d+)/,

@@ -5,7 +5,7 @@ export type OutcomeOf<Key, Result> =
   | { readonly key: Key; readonly result: Result; readonly error?: undefined }
   | { readonly key: Key; readonly result?: undefined; readonly error: Error };
 
-/** Maximum requests in flight. More would only queue at the nodes, and browsers allow fewer. */
+/** Maximum requests in flight. Additional requests would only be queued by the nodes or by the browser. */
 const underWayMax = 32;
 
 /** Calls `work` for each item, and returns the outcomes in the order of the items. Never rejects. */
@@ -14,7 +14,7 @@ export async function eachOnItsOwn<Key, Item extends { readonly key: Key }, Resu
   work: (item: Item) => Promise<Result>,
 ): Promise<OutcomeOf<Key, Result>[]> {
   const outcomes: OutcomeOf<Key, Result>[] = [];
-  // All workers take from the same iterator.
+  // All workers share this iterator, so each item is processed once.
   const waiting = items.entries();
   const takeNext = async (): Promise<void> => {
     for (const [index, item] of waiting) {

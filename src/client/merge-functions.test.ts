@@ -86,10 +86,10 @@ test('a removed member stays removed if members have timestamps, and comes back 
 
 test('a value of the wrong shape causes an error that shows the value', () => {
   const cases: [merge: (values: readonly never[]) => unknown, value: unknown, message: RegExp][] = [
-    [unionOfSets, 'apples', /unionOfSets merges arrays, but one value is "apples"/],
-    [lastWriter, { value: 1 }, /lastWriter merges \{ value, at \}, but one value is \{"value":1\}/],
+    [unionOfSets, 'apples', /unionOfSets expects arrays, but one value is "apples"/],
+    [lastWriter, { value: 1 }, /lastWriter expects \{ value, at \}, but one value is \{"value":1\}/],
     [lastWriter, null, /one value is null/],
-    [countersByActor, { phone: '3' }, /numbers by actor, but one value is "3"/],
+    [countersByActor, { phone: '3' }, /a number for each actor, but one value is "3"/],
     [countersByActor, [1], /objects, but one value is \[1\]/],
     [
       mapsByField<Profile>({ name: lastWriter, tags: unionOfSets, visits: countersByActor }),

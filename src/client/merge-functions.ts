@@ -1,9 +1,9 @@
 /**
  * Merge functions for keys that keep siblings: `await db.merge<string[]>('tags/1', unionOfSets)`.
  *
- * Each merges several JSON values into one. They are commutative, associative and idempotent (state-based CRDTs), so clients
- * that merge concurrently, in any order and repeatedly, converge on the same text. Each throws a `TypeError` for a value of
- * the wrong shape, because guessing would lose data.
+ * Each merges several JSON values into one. They are commutative, associative and idempotent (state-based CRDTs), so all clients converge
+ * on the same JSON text, regardless of the order and number of merges. Each throws a `TypeError` for a value of the wrong shape, because
+ * guessing would lose data.
  */
 
 /** Merges several values into one. May return `undefined` for an empty list. */
@@ -15,7 +15,7 @@ export interface Stamped<Value> {
   readonly at: number;
 }
 
-/** Adds a timestamp for `lastWriter`. The timestamp is later than that of `replaced`, even if the local clock is behind. */
+/** Wraps a value with a timestamp for `lastWriter`. The timestamp is later than `replaced.at`, even if the local clock is behind. */
 export function stamp<Value>(value: Value, replaced?: Stamped<unknown>): Stamped<Value> {
   return { value, at: Math.max(Date.now(), (replaced?.at ?? 0) + 1) };
 }
@@ -36,8 +36,8 @@ function isLater(one: Stamped<unknown>, other: Stamped<unknown>): boolean {
 }
 
 /**
- * The union of sets that are stored as arrays, sorted by the members' JSON text. A member that one client removed
- * comes back if a sibling still has it; to support removal, use `mapsByField(lastWriter)`.
+ * Merges sets, stored as arrays, into their union. The result is sorted by the members' JSON text. A removed member reappears if a sibling
+ * still contains it. To support removal, use `mapsByField(lastWriter)`.
  */
 export function unionOfSets<Member>(sets: readonly (readonly Member[])[]): Member[] {
   const texts = sets.flatMap((set) => {
@@ -48,8 +48,8 @@ export function unionOfSets<Member>(sets: readonly (readonly Member[])[]): Membe
 }
 
 /**
- * Merges objects field by field, with one merge function for all fields or one per field. A field that one client
- * removed comes back if a sibling still has it; write `stamp(null)` instead of removing it.
+ * Merges objects field by field. Pass one merge function for all fields, or an object with a merge function per field. A removed field
+ * reappears if a sibling still contains it, so write `stamp(null)` instead of removing the field.
  */
 export function mapsByField<Value>(
   merge: Merge<Value>,
@@ -72,15 +72,16 @@ export function mapsByField(
 }
 
 /**
- * A grow-only counter (G-Counter), such as `{ "phone": 3, "laptop": 5 }`: keeps the maximum count of each actor. The total is the
- * sum. Each actor must increment only its own count, and not concurrently. Count decrements in a second counter.
+ * Merges grow-only counters (G-Counters), such as `{ "phone": 3, "laptop": 5 }`, by taking the maximum count of each actor (writer). The
+ * counter's value is the sum of the counts. Each actor must increment only its own count, one increment at a time. To support decrements,
+ * count them in a second counter.
  */
 export function countersByActor(
   counters: readonly Readonly<Record<string, number>>[],
 ): Record<string, number> {
   const greatest = groupByField(counters, 'countersByActor').map(([actor, counts]) => {
     const other = counts.find((count) => typeof count !== 'number');
-    if (other !== undefined) throw wrongShape('countersByActor', 'numbers by actor', other);
+    if (other !== undefined) throw wrongShape('countersByActor', 'a number for each actor', other);
     return [actor, Math.max(...(counts as number[]))] as const;
   });
   return Object.fromEntries(greatest);
@@ -121,5 +122,7 @@ function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
 
 function wrongShape(merge: string, expected: string, value: unknown): TypeError {
   const text = JSON.stringify(value) as string | undefined;
-  return new TypeError(`${merge} merges ${expected}, but one value is ${text?.slice(0, 60) ?? typeof value}`);
+  return new TypeError(
+    `${merge} expects ${expected}, but one value is ${text?.slice(0, 60) ?? typeof value}`,
+  );
 }

@@ -1,13 +1,14 @@
 /**
- * Decides whether a node is probed before it gets a write.
+ * Decides whether the client must probe a node before sending it a write.
  *
- * A write may fail over only if it was certainly not sent. In some runtimes `fetch` gives the same error for a dead node and for a broken
- * connection. There, the first write to a dead node would fail with an unknown outcome. A probe is a read, so it can always fail over.
+ * A write that is not idempotent may fail over only if it was certainly not sent. In some runtimes, `fetch` gives the same error for a
+ * refused connection and for one that broke mid-request. Without a probe, the first write to a dead node would then fail with an unknown
+ * outcome. A probe is a read, so it can always fail over.
  */
 
 import { reportsRefusals } from './runtime.ts';
 
-/** How long a response proves that a node is up. In a series of requests, each response serves as the probe for the next request. */
+/** How long a node is assumed to be up after a response. Back-to-back requests therefore need no probes. */
 const answerTrustedMs = 100;
 
 /** The time of each node's last response to any client of this process, by address. */
@@ -19,8 +20,9 @@ export class NodeLiveness {
   readonly #isProbing: boolean;
 
   /**
-   * If the runtime reports refused connections, a node is probed only at first contact and after a failure, and only if
-   * there is another node. The probe then detects a frozen node, or a dead node behind a wrapped `fetch`.
+   * If the runtime reports refused connections, a node is probed only at first contact and after a failure, and only if the client has
+   * another node to fail over to. The probe is still useful there: it detects a frozen node, or a dead node if a wrapper around `fetch`
+   * hides the cause of errors.
    */
   constructor(client: { readonly nodeCount: number; readonly usesPlatformFetch: boolean }) {
     this.#isProbing = !reportsRefusals || (client.usesPlatformFetch && client.nodeCount > 1);

@@ -3,7 +3,7 @@
  *
  *   {"result":{"at":"2026-01-01T00:00:00.000Z"},"result_types":{"members":{"at":{"type":"Date"}}}}
  *
- * `result_types` is present only if JSON alone would lose a type. Earlier clients neither write nor read it.
+ * `result_types` is present only if JSON alone would lose a type. Older client versions neither write nor read this field.
  */
 
 import type { Failover } from './failover.ts';
@@ -16,7 +16,7 @@ import { base64Of, bytesOfBase64 } from './stored-siblings.ts';
 import type { OpenTransaction, Transaction } from './transaction.ts';
 import { decodeValue } from './value-encoding.ts';
 
-/** The types of a value and of its members, where JSON cannot express them. */
+/** Type annotations for a value and its members. They cover only types that JSON cannot express. */
 interface Types {
   readonly type?: keyof typeof revivers | undefined;
   readonly members?: Readonly<Record<string, Types>>;
@@ -28,10 +28,10 @@ interface OnceRecord {
 }
 
 const recordType = 'application/json';
-/** Maximum pause before a call with an unknown outcome checks for its record. */
+/** Maximum backoff before an attempt with an unknown outcome is retried. */
 const restMsMax = 250;
 
-/** Absent in browsers. */
+/** Node's `Buffer` class; undefined in browsers. */
 const { Buffer } = globalThis as {
   readonly Buffer?: { from(bytes: Uint8Array): Uint8Array; isBuffer(value: unknown): boolean };
 };
@@ -48,33 +48,38 @@ const revivers = {
 };
 
 /**
- * Runs `change` unless `id` already holds a record. Throws `VALUE_INVALID` if `id` holds other data,
- * and a `TypeError` if `change` writes `id`.
+ * Runs `change` and stores its result under the key `id`. If that key already holds an idempotency record, returns the stored result
+ * instead. Throws `VALUE_INVALID` if the key holds any other value, and a `TypeError` if `change` writes the key.
  */
 export async function onceIn<Result>(
   transaction: OpenTransaction,
   { id, ttlMs }: { readonly id: Key; readonly ttlMs: number },
   change: (transaction: Transaction) => Result | Promise<Result>,
 ): Promise<Result> {
-  const advice = `give once an id that is not a key of your data, such as once/${nameOf(id)}`;
+  const advice = `pass once() an id that is not one of your data keys, such as once/${nameOf(id)}`;
   const stored = transaction.stored(id);
   if (stored !== undefined) {
     const record = recordIn(stored, ttlMs);
     if (record !== undefined) return resultOf(record) as Result;
-    throw new StoreError('VALUE_INVALID', `the id holds other data: ${advice}`, { outcome: 'not-applied' });
+    throw new StoreError('VALUE_INVALID', `the id is a key that already holds other data: ${advice}`, {
+      outcome: 'not-applied',
+    });
   }
   const result = await change(transaction);
   if (transaction.changes(id))
-    throw new TypeError(`the transaction writes the key that stores its result: ${advice}`);
+    throw new TypeError(`the transaction must not write its id key, where the result is stored: ${advice}`);
   if (!transaction.isChanged) return result;
   const { json, types } = flattened(result);
   const text = JSON.stringify({ result: json, result_types: types } satisfies OnceRecord);
   transaction.set(id, text, { ttlMs, contentType: recordType });
-  // Decode the first result from the record too, so that it cannot differ from the result of a repeated call.
+  // Round-trip the result through the record, so that the first call returns exactly the same result as a repeated call.
   return resultOf(JSON.parse(text) as OnceRecord) as Result;
 }
 
-/** Retries while the outcome is unknown and time is left. The next attempt either finds the record or applies the transaction. */
+/**
+ * Retries `attempt` until its outcome is known or the call times out. This is safe because a retry either finds the idempotency record or
+ * applies the transaction for the first time.
+ */
 export async function untilKnown<Result>(
   failover: Failover,
   { signal, timeoutMs }: OnceOptions,
@@ -97,7 +102,7 @@ function nameOf(id: Key): string {
   return typeof id === 'string' ? id : pathOf(id);
 }
 
-/** Undefined for a value that `once` has not written. */
+/** Parses a stored value as an idempotency record. Returns undefined if `once` did not write the value. */
 function recordIn(stored: StoredValue, ttlMs: number): OnceRecord | undefined {
   if (stored.contentType !== recordType || stored.storedType !== undefined) return undefined;
   const value = decodeValue(stored, 'json');
@@ -120,7 +125,7 @@ function flattened(value: unknown): { readonly json: unknown; readonly types?: T
   if (typeof value === 'number' && !Number.isFinite(value))
     return { json: String(value), types: { type: 'number' } };
   if (typeof value !== 'object' || value === null) return { json: value };
-  // Not `instanceof`: in jest, values may be of another realm.
+  // `instanceof` would fail under Jest, where values may come from another JavaScript realm.
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
   if (type === 'Date') return { json: (value as Date).toJSON(), types: { type } };
   if (type === 'Uint8Array') {
@@ -149,7 +154,7 @@ function revived(json: unknown, { type, members = {} }: Types = {}): unknown {
   for (const [name, types] of Object.entries(members)) {
     const holder = json as Record<string, unknown>;
     const value = revived(Object.hasOwn(holder, name) ? holder[name] : undefined, types);
-    // An assignment to `__proto__` would change the prototype.
+    // Use `defineProperty`, because assigning to a member named `__proto__` would change the prototype.
     Object.defineProperty(holder, name, { value, enumerable: true, writable: true, configurable: true });
   }
   return type === undefined ? json : revivers[type](json);

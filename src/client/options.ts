@@ -34,7 +34,7 @@ export interface RequestOptions {
 export interface ReadOptions extends RequestOptions {
   /** The read quorum: how many replicas must reply. Default: the cluster's setting. */
   readonly r?: number;
-  /** How to decode the value. By default, its content type decides. */
+  /** How to decode the value. Default: according to its content type. */
   readonly as?: Reading;
 }
 
@@ -48,7 +48,7 @@ export interface DeleteOptions extends RequestOptions {
   readonly w?: number;
   /** Set to 2 to wait until a second region has the write too. */
   readonly regions?: 2;
-  /** A version that this write must be ordered after, regardless of clock skew. This is not a condition; see `ifVersion`. */
+  /** Orders this write after the given version, regardless of clock skew. For a conditional write, use `ifVersion` instead. */
   readonly after?: string | undefined;
   /** Compare-and-set: writes only if the key still has this version. Otherwise the call rejects with the outcome `conflict`. */
   readonly ifVersion?: string;
@@ -66,10 +66,11 @@ export interface WriteOptions extends DeleteOptions {
 }
 
 export interface AddOptions extends Omit<RequestOptions, 'mode'> {
-  /** The TTL in milliseconds if this call creates the counter. An existing counter keeps its expiry. */
+  /** The TTL in milliseconds. It applies only if this call creates the counter; an existing counter keeps its expiry. */
   readonly ttlMs?: number;
   /**
-   * The minimum result, such as 0 for stock. If the sum would be lower, nothing is added, and the call rejects with the outcome `conflict`.
+   * A lower bound for the new value, such as 0 for an inventory count. If the new value would be lower, nothing is added, and the call
+   * rejects with the outcome `conflict`.
    */
   readonly least?: number | bigint;
 }
@@ -79,7 +80,7 @@ export interface UpdateOptions extends Omit<RequestOptions, 'mode'> {
   readonly as?: Reading;
   /** The new value expires after this many milliseconds; `Infinity` removes the expiry. Default: the old value's expiry. */
   readonly ttlMs?: number;
-  /** The media type to store. Default: that of the old value, if both values are text, both JSON or both bytes. */
+  /** The media type to store. Default: the old value's media type, if the old and new values are both text, both JSON or both bytes. */
   readonly contentType?: string;
 }
 
@@ -88,7 +89,7 @@ export interface MergeOptions extends RequestOptions {
   readonly w?: number;
   /** How to decode the values, as for `update`. */
   readonly as?: Reading;
-  /** As for `update`. By default, the merged value gets the latest expiry among the siblings. */
+  /** The TTL in milliseconds, as for `update`. By default, the merged value gets the latest expiry among the siblings. */
   readonly ttlMs?: number;
   readonly contentType?: string;
 }
@@ -99,7 +100,7 @@ export interface TransactOptions extends Omit<RequestOptions, 'mode'> {
 }
 
 export interface OnceOptions extends TransactOptions {
-  /** How long the result is kept to recognize repeated calls, in milliseconds; `Infinity` keeps it forever. Default: one day. */
+  /** How long the result is stored to deduplicate repeated calls, in milliseconds; `Infinity` stores it forever. Default: one day. */
   readonly ttlMs?: number;
 }
 
@@ -111,7 +112,7 @@ export interface LimitOptions extends Omit<RequestOptions, 'mode'> {
 }
 
 export interface CommandOptions extends Omit<RequestOptions, 'mode'> {
-  /** With `bytes`, all strings of the reply are returned as bytes. By default, only strings that are not UTF-8 are. */
+  /** With `bytes`, all strings in the reply are returned as bytes. By default, bytes are returned only for invalid UTF-8. */
   readonly as?: 'bytes';
 }
 
@@ -184,8 +185,9 @@ const allNames: ReadonlySet<string> = new Set(
 const typoLengthMin = 6;
 
 /**
- * Throws a `TypeError` for a near miss of an option that is not set: with `ttl` instead of `ttlMs`, a value would silently never
- * expire. Other fields are ignored, because programs share one object among calls, or pass all their settings.
+ * Throws a `TypeError` if a field looks like a misspelling of an option that is not set. For example, with `ttl` instead of `ttlMs`, a
+ * value would silently never expire. Other unknown fields are ignored, because programs may share one options object among methods, or pass
+ * their whole configuration.
  */
 export function checkOptions(call: keyof typeof optionsOf, options: object): void {
   const given = options as Readonly<Record<string, unknown>>;
@@ -197,7 +199,7 @@ export function checkOptions(call: keyof typeof optionsOf, options: object): voi
   }
 }
 
-/** Whether a name differs only in case, separators, its unit of time, or by one typo. */
+/** Whether `name` differs from the option `known` only in case, in separators, in its time unit suffix, or by one typo. */
 function isNearMiss(name: string, known: string): boolean {
   const [typed, meant] = [name.toLowerCase().replaceAll(/[_-]/g, ''), known.toLowerCase()];
   if (typed === meant || (meant.length >= typoLengthMin && isOneTypoApart(typed, meant))) return true;
@@ -206,7 +208,7 @@ function isNearMiss(name: string, known: string): boolean {
   return known.endsWith('Ms') && typed.startsWith(stem) && unit.test(typed.slice(stem.length));
 }
 
-/** One letter is missing, added or replaced, or two are swapped. */
+/** Whether two names differ only by one missing, added or replaced letter, or by two swapped adjacent letters. */
 function isOneTypoApart(one: string, other: string): boolean {
   let at = 0;
   while (at < one.length && one[at] === other[at]) at++;

@@ -1,8 +1,9 @@
 /**
  * A fixed-window rate limiter: a counter that expires at the end of the window.
  *
- * The counter counts down, because a node can enforce a minimum but not a maximum. `add` sets the expiry only when it creates the counter.
- * If a counter was reset by `put`, or started with a longer window, the client sets its expiry, so no limit blocks forever.
+ * The counter counts down from zero, because `add` can enforce a minimum but not a maximum. `add` sets the expiry only when it creates the
+ * counter. So a counter may have no expiry, if it was reset with `put`, or too late an expiry, if it was created with a longer window. The
+ * client corrects the expiry in both cases, so that a limit never blocks forever.
  */
 
 import type { Failover } from './failover.ts';
@@ -26,7 +27,7 @@ export interface LimitRule {
 
 /** The operations on a limiter's key. If its condition does not hold, an operation rejects with the outcome `conflict`. */
 export interface LimitCounter {
-  /** Subtracts one unless that leaves less than `least`, and returns the new value. */
+  /** Subtracts one and returns the new value. The condition is that the new value is at least `least`. */
   readonly decrement: (least: number, ttlMs: number) => Promise<number>;
   readonly read: () => Promise<Found<string> | undefined>;
   /** `expireAt` and `remove` are conditional on the version in `found`. An `expiresAtMs` in the past also causes a conflict. */
@@ -34,10 +35,10 @@ export interface LimitCounter {
   readonly remove: (found: Found<string>) => Promise<unknown>;
 }
 
-/** A window may expire between a rejected decrement and the read that follows it. */
+/** Maximum attempts to count a use. A retry is needed if the window expires between a rejected decrement and the following read. */
 const attemptsMax = 3;
 
-/** Counts a use. Throws a `RangeError` for an invalid rule. */
+/** Counts one use, and returns whether it is allowed. Throws a `RangeError` for an invalid rule. */
 export async function countUse(counter: LimitCounter, failover: Failover, rule: LimitRule): Promise<Limited> {
   const { count, perMs } = checkedRule(rule);
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
@@ -49,25 +50,27 @@ export async function countUse(counter: LimitCounter, failover: Failover, rule: 
     const found = await counter.read();
     if (found === undefined && count === 0) return refused(perMs);
     if (found === undefined) continue;
-    // The window started no later than the last counted use. Both times come from the nodes, so the local clock does not matter.
+    // The window started no later than the last counted use, so it ends at most `perMs` after that write. The expiry and the write time
+    // both come from the nodes, so the local clock does not matter.
     const { expiresAtMs = Infinity } = found;
     const endMs = Math.min(expiresAtMs, writtenAtMsOf(found.version) + perMs);
     if (endMs === expiresAtMs || (await counter.expireAt(found, endMs).catch(ignoreConflict)) !== undefined)
       return refused(Math.min(Math.ceil(failover.wallMsUntil(endMs)), perMs));
-    // The window is over. If the conflict came from another client's write instead, this deletes nothing.
+    // A conflict means that the window has ended, so delete the counter. If another client's write caused the conflict instead, the version
+    // no longer matches and nothing is deleted.
     await counter.remove(found).catch(ignoreConflict);
   }
   return refused(0);
 }
 
-/** If the counter has no expiry, sets it to `perMs` after the first use. */
+/** If the counter has no expiry, makes it expire `perMs` after its last write. */
 async function startWindow(counter: LimitCounter, perMs: number): Promise<void> {
   try {
     const found = await counter.read();
     if (found !== undefined && found.expiresAtMs === undefined)
       await counter.expireAt(found, writtenAtMsOf(found.version) + perMs);
   } catch (error) {
-    // The use is already counted and allowed. The first rejected use will set the expiry.
+    // Ignore a failed request, because this use is already counted and allowed. The first rejected use will set the expiry.
     if (!(error instanceof StoreError)) throw error;
   }
 }
@@ -85,8 +88,8 @@ function ignoreConflict(error: unknown): undefined {
 function checkedRule(rule: Readonly<Record<keyof LimitRule, unknown>>): LimitRule {
   const [count, perMs] = [numberOf(rule.count), numberOf(rule.perMs)];
   if (!Number.isSafeInteger(count) || count < 0)
-    throw new RangeError(`count must be a whole number of 0 or more, not ${String(rule.count)}`);
-  if (!(perMs >= 1)) throw new RangeError(`perMs must be a time of 1 ms or more, not ${String(rule.perMs)}`);
+    throw new RangeError(`count must be a non-negative integer, not ${String(rule.count)}`);
+  if (!(perMs >= 1)) throw new RangeError(`perMs must be at least 1 ms, not ${String(rule.perMs)}`);
   return { count, perMs: Math.ceil(perMs) };
 }
 

@@ -1,8 +1,8 @@
 /**
  * Runs one Redis command through `POST /commands`.
  *
- * A read-only command fails over like any read. A write is retried only if it was certainly not applied: it was never sent, or
- * the node rejected all of it. For a command that is not atomic, an error reply does not prove that nothing was written.
+ * A read-only command fails over like any read. A write is retried only if it was certainly not applied: it was never sent, or the node
+ * rejected the whole command. For a command that is not atomic, an error reply does not prove that nothing was written.
  */
 
 import type { Failover, Failure, Sent } from './failover.ts';
@@ -36,29 +36,30 @@ export const readCommands: ReadonlySet<string> = new Set(
   eval_ro evalsha_ro fcall_ro ping echo time info`.split(/\s+/),
 );
 
-/** A script keeps its writes when it fails, and may return any error. */
+/** Commands that run a script. A failed script is not rolled back and may return any error, so its outcome is unknown. */
 const scriptCommands = /^(?:eval|evalsha|fcall)$/;
 /** Error codes after which a retry, on another node or later, may succeed. */
 const temporaryCodes = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
 
-/** Separates the options, a plain object at the end, from the arguments of a command. */
+/** Splits the arguments of `command` into the Redis command and the options, which are an optional trailing plain object. */
 export function splitOptions(all: readonly unknown[]): [words: readonly unknown[], options: CommandOptions] {
   const last = all.at(-1);
   if (Object.prototype.toString.call(last) !== '[object Object]') return [all, {}];
   const names = Object.keys(last as object);
-  // An object that was meant as a value, as in `SET key { … }`, must not be dropped.
+  // Do not mistake a value for options: the object in `SET key { … }` must not be silently dropped.
   const isOptions = names.length === 0 || names.some((name) => /^(?:signal|timeoutMs|as)$/.test(name));
   return isOptions ? [all.slice(0, -1), last as CommandOptions] : [all, {}];
 }
 
-/** Returns the reply. Rejects with a `StoreError` whose code is the first word of an error reply. */
+/** Runs the command and returns its reply. For an error reply, rejects with a `StoreError` whose code is the reply's first word. */
 export async function runCommand(
   failover: Failover,
   words: readonly unknown[],
   { signal, timeoutMs, as }: CommandOptions,
 ): Promise<CommandReply> {
   const [first] = words;
-  if (typeof first !== 'string') throw new TypeError("command needs a name first, such as 'ZINCRBY'");
+  if (typeof first !== 'string')
+    throw new TypeError("the first argument of command() must be a command name, such as 'ZINCRBY'");
   const name = first.toLowerCase();
   const isRead = readCommands.has(name);
   const failureIn = (sent: Sent): Failure | undefined => {
@@ -81,15 +82,16 @@ export async function runCommand(
 function outcomeOf(name: string, argumentCount: number, error: string): StoreErrorOutcome {
   const code = codeOf(error);
   if (scriptCommands.test(name)) return code === 'NOSCRIPT' ? 'not-applied' : 'unknown';
-  // These write each key separately, so one may fail after others were written.
+  // MSET, DEL, UNLINK and the FLUSH commands write each key separately, so they can fail after writing some of the keys.
   const isPartial = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
   const mayBePartial = (isPartial || /^flush(?:all|db)$/.test(name)) && code !== 'NOPERM';
-  // The error for a reply that is too large has no code of its own; `lone-calls.ts` keeps this prefix stable.
+  // This prefix means that the command was executed, but its reply was too large. That error has no code of its own, so `lone-calls.ts`
+  // keeps the prefix stable.
   const isApplied = error.startsWith('ERR it was carried out');
   return code === 'UNKNOWN' || mayBePartial || isApplied ? 'unknown' : 'not-applied';
 }
 
-/** Numbers are sent as text, so that no JSON parser rounds them. */
+/** Encodes a command argument for JSON. Numbers are sent as strings, so that no JSON parser rounds them. */
 function jsonOfArgument(word: unknown, at: number): string | { readonly base64: string } {
   if (word instanceof Uint8Array) return { base64: base64Of(word) };
   if (typeof word === 'string' && word.isWellFormed()) return word;
@@ -98,7 +100,10 @@ function jsonOfArgument(word: unknown, at: number): string | { readonly base64: 
   throw new TypeError(`argument ${at} of the command is not a valid string, number, bigint or Uint8Array`);
 }
 
-/** Undefined if a redirect turned the POST into a GET, which returns the command list. Throws for a body that is not JSON. */
+/**
+ * Extracts the reply from a response. Returns undefined if a redirect turned the POST into a GET, whose response is the list of commands.
+ * Throws if the body is not JSON.
+ */
 function replyIn({ body }: Sent): JsonReply | undefined {
   const { replies } = JSON.parse(new TextDecoder().decode(body)) as { replies?: readonly JsonReply[] };
   return replies?.[0];

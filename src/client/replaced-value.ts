@@ -1,10 +1,10 @@
 /**
- * Decoding and encoding for a read-modify-write. The new value keeps the content type, the expiry and the exact numbers of the
- * old value.
+ * Decoding and encoding for a read-modify-write. The new value keeps the content type, the expiry and the exact numbers of the old value.
  *
- * The update function must get the value as its writer meant it, so two cases are rejected. Strings from Redis clients have no
- * content type and would be decoded as bytes, on which arithmetic or `{ ...cart }` stores nonsense. Redis hashes, sets and lists
- * are served as JSON, and writing that JSON back would replace the collection.
+ * Two kinds of value are rejected, because the update would corrupt them:
+ * - A string written by a Redis client, unless `as` is set. It has no content type and would be decoded as bytes, so arithmetic or `{
+ *   ...cart }` would produce garbage.
+ * - A Redis collection, such as a hash, set or list. It is served as JSON, and writing that JSON back would replace the collection.
  */
 
 import type { ExactNumbers } from './exact-numbers.ts';
@@ -15,9 +15,9 @@ import { decodeValue, encodeValue, isText, readingOf, type Reading } from './val
 export interface StoredValue {
   readonly body: Uint8Array;
   readonly contentType: string;
-  /** The stored type, if it differs from `contentType`: `none`, or the type of a Redis collection. Early releases omit it. */
+  /** The stored type, if it differs from `contentType`: `none`, or the type of a Redis collection. Older nodes do not report it. */
   readonly storedType?: string | undefined;
-  /** Unix time in milliseconds; undefined for a value without a TTL. */
+  /** The expiry, as Unix time in milliseconds; undefined for a value without a TTL. */
   readonly expiresAtMs?: number | undefined;
 }
 
@@ -55,7 +55,7 @@ export function refuseCollection({ storedType = '' }: StoredValue): void {
   throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
 }
 
-/** Decodes the argument of an update function. Throws `VALUE_INVALID` for a value that the update would corrupt. */
+/** Decodes a stored value to pass it to an update function. Throws `VALUE_INVALID` if the update would corrupt the value. */
 export function decodeToReplace(
   stored: StoredValue,
   as: Reading | undefined,
@@ -65,7 +65,7 @@ export function decodeToReplace(
   const { storedType, body } = stored;
   if (as === undefined && storedType === 'none' && isText(body)) {
     const message =
-      "this value has no content type, like all strings from Redis clients: say how to decode it, such as { as: 'json' }";
+      "this value has no content type (strings written by Redis clients have none): specify a decoding, such as { as: 'json' }";
     throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
   }
   const value = decodeValue(stored, as);
@@ -74,7 +74,7 @@ export function decodeToReplace(
   return value;
 }
 
-/** Encodes the new value. `isOneOfSeveral` means that it was merged from several siblings, including `replaced`. */
+/** Encodes the value that overwrites `replaced`. Set `isOneOfSeveral` if `replaced` is one of several siblings that were merged. */
 export function encodeOver(
   value: unknown,
   replaced: StoredValue | undefined,

@@ -1,10 +1,10 @@
 /**
- * Token-aware routing: sends a request to the replicas of its key. An atomic update takes one round trip at a replica and two
- * elsewhere, and a hot key is fast only if all its clients use the same node.
+ * Token-aware routing: sends a request to the replicas of its key. An atomic update takes one round trip if a replica coordinates it, and
+ * two otherwise. Also, updates of a hot key are fast only if all clients send them to the same node.
  *
- * The ring is fetched in the background, so no call waits for it. It is used only if the client was given the address of a member:
- * any other address is a proxy, which the client must not bypass. The client sends requests to a member only after the member has confirmed
- * its address and cluster id, and stops when a request to it fails.
+ * The ring is fetched in the background, so no call waits for it. Routing is enabled only if the configured address belongs to a cluster
+ * member. Any other address is assumed to be a proxy, which the client must not bypass. The client routes to a member only after the member
+ * has confirmed its address and cluster id, and stops routing to it when a request fails.
  */
 
 import { parseRing, replicasOf, type Ring } from './ring.ts';
@@ -19,15 +19,15 @@ export interface ReplicaRoutingOptions {
   readonly now: () => number;
   /** The configured node that the client currently uses. */
   readonly present: () => RoutedNode;
-  /** Resolves to the body of `GET /ring`, or to undefined. Never rejects. */
+  /** Fetches `GET /ring` from a node. Resolves to the body, or to undefined if the request fails. Never rejects. */
   readonly askRing: (node: RoutedNode) => Promise<Uint8Array | undefined>;
 }
 
-/** A program that makes only a few calls gains nothing from the ring. */
+/** The ring is fetched only after this many calls, because a program that makes only a few calls gains nothing from routing. */
 const callsBeforeRing = 2;
 /** How often an active client refreshes the ring and retries unreachable members. */
 const refreshMs = 30_000;
-/** The first refresh after a failure comes sooner, since the node may only have restarted. */
+/** The delay of the first refresh after a failure. It is short because the node may only have restarted. */
 const retryMsMin = 1_000;
 
 export class ReplicaRouting {
@@ -43,7 +43,7 @@ export class ReplicaRouting {
     this.#options = options;
   }
 
-  /** The reachable replicas of a key, the preferred one first; none while the ring is unknown. */
+  /** The reachable replicas of a key, in preference order. Empty until the ring is known. */
   nodesFor(key: string | Uint8Array): readonly RoutedNode[] {
     const nowMs = this.#options.now();
     if (++this.#calls > callsBeforeRing && nowMs >= this.#refreshAtMs) {
@@ -56,7 +56,7 @@ export class ReplicaRouting {
     return replicasOf(this.#ring, bytes).flatMap((address) => this.#reachable.get(address) ?? []);
   }
 
-  /** Excludes a node until it replies again. */
+  /** Stops routing to a node until it replies to a later refresh. */
   leave({ base }: RoutedNode): void {
     for (const [address, node] of this.#reachable) {
       if (node.base !== base) continue;
@@ -68,7 +68,7 @@ export class ReplicaRouting {
 
   async #refresh(): Promise<void> {
     const given = this.#options.present();
-    // The configured node may be down while the replicas serve all calls.
+    // If the configured node is down, fetch the ring from any reachable member.
     const [member] = this.#reachable.values();
     const ofGiven = await this.#ask(given);
     const source = ofGiven === undefined && member !== undefined ? member : given;
@@ -97,7 +97,7 @@ export class ReplicaRouting {
   }
 }
 
-/** Whether a node's URL is a member's own address. `localhost` stands for a loopback address. */
+/** Whether a node's URL points directly at a member's `address`. `localhost`, `127.0.0.1` and `[::1]` are treated as equal. */
 function isAt({ base }: RoutedNode, address: string): boolean {
   const given = new URL(base);
   const text = `${given.protocol}//${address}`;

@@ -6,14 +6,14 @@ export interface Ring {
   readonly cluster_id: string | null;
   /** The index in `addresses` of the node that replied. */
   readonly self: number;
-  /** `host:port` for clients. */
+  /** The client address (`host:port`) of each member. */
   readonly addresses: readonly string[];
   /** For each partition, its replicas in preference order, as indexes into `addresses`. */
   readonly replicas: readonly (readonly number[])[];
   readonly groups: readonly string[];
 }
 
-/** Returns undefined if the body is not a ring, such as a proxy's error page. */
+/** Parses the response to `GET /ring`. Returns undefined for any other body, such as a proxy's error page. */
 export function parseRing(body: Uint8Array): Ring | undefined {
   try {
     const ring = JSON.parse(new TextDecoder().decode(body)) as Ring;
@@ -25,7 +25,7 @@ export function parseRing(body: Uint8Array): Ring | undefined {
   }
 }
 
-/** The addresses of a key's replicas, the preferred one first. */
+/** The addresses of a key's replicas, in preference order. */
 export function replicasOf(ring: Ring, key: Uint8Array): readonly string[] {
   const partition = partitionOf(tokenOf(recordOf(key, ring.groups)), ring.replicas.length);
   return ring.replicas[partition]?.flatMap((at) => ring.addresses[at] ?? []) ?? [];
@@ -33,7 +33,10 @@ export function replicasOf(ring: Ring, key: Uint8Array): readonly string[] {
 
 const [open, close] = [0x7b, 0x7d];
 
-/** The key of the record that stores `key`. All keys of a key group share one record (core/groups/named-groups.ts). */
+/**
+ * The routing key for `key`: the name of its key group, or else the key itself. All keys of a key group are stored in one record
+ * (core/groups/named-groups.ts).
+ */
 export function recordOf(key: Uint8Array, groups: readonly string[]): Uint8Array {
   const start = groups.includes('{}') ? key.indexOf(open) : -1;
   const end = start < 0 ? -1 : key.indexOf(close, start + 1);

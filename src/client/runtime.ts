@@ -1,4 +1,4 @@
-/** The differences between JavaScript runtimes that failover and watches depend on. */
+/** Detects the differences between JavaScript runtimes that affect failover and watches. */
 
 const { navigator, process, Deno } = globalThis as {
   readonly navigator?: { readonly userAgent?: string };
@@ -7,8 +7,8 @@ const { navigator, process, Deno } = globalThis as {
 };
 
 /**
- * In workerd, timers and connections belong to the request that started them and are dropped with it. A call must
- * therefore never wait for something that another call has started.
+ * True in workerd (Cloudflare Workers), where timers and connections are dropped when the incoming request that started them finishes. A
+ * client call must therefore never wait for a timer or connection that another call has started.
  */
 export const isolatesRequests: boolean = navigator?.userAgent === 'Cloudflare-Workers';
 

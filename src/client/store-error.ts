@@ -2,7 +2,7 @@
 
 /**
  * What happened to a failed write.
- * - `unknown`: it may have been applied, or may still be.
+ * - `unknown`: it may have been applied, or may be applied later.
  * - `not-applied`: it was not applied, and is safe to retry.
  * - `conflict`: it was not applied, because its condition did not hold.
  */
@@ -14,7 +14,7 @@ export class StoreError extends Error {
   readonly code: string;
   /** Whether the failed write was applied; undefined for reads. */
   readonly outcome: StoreErrorOutcome | undefined;
-  /** How many replicas acknowledged the request, and how many were required, if the node reported it. */
+  /** The number of replicas that acknowledged the request, if the node reported it. `required` is the quorum size. */
   readonly acknowledged: number | undefined;
   readonly required: number | undefined;
   /** How long to wait before a retry, in milliseconds, if the node reported it. */

@@ -16,7 +16,7 @@ export interface StoredSiblings {
   readonly context: string;
 }
 
-/** Throws `NO_SIBLINGS` if the key does not keep siblings. */
+/** Extracts the siblings from the response to a read. Throws `NO_SIBLINGS` if siblings are not enabled for the key. */
 export function storedSiblingsOf(answer: Sent): StoredSiblings {
   const { status, headers, contentType, body } = answer;
   if (status === 404) return { siblings: [], context: '' };
@@ -30,10 +30,10 @@ export function storedSiblingsOf(answer: Sent): StoredSiblings {
 }
 
 /**
- * Chooses the error to report when `merge` found no value and its write then failed. The 404 did not show whether the key keeps siblings. A
- * plain key rejects an empty causal context with `BAD_REQUEST`, but a write can get that code for other reasons too. So
- * `readWithEmptyContext` repeats the test with a read: if the read is also rejected, the error is `NO_SIBLINGS`. This works with nodes of
- * every release.
+ * Chooses the error to report when `merge` read a 404 and its write then failed. The cause may be that siblings are not enabled for the
+ * key, which a 404 does not reveal. Such a key rejects an empty causal context with `BAD_REQUEST`, but a write can get that code for other
+ * reasons too. So `readWithEmptyContext` sends the empty context with a read. If the read is also rejected, the error is `NO_SIBLINGS`.
+ * This works with nodes of every release.
  */
 export async function failureAfterNothing(
   error: unknown,
@@ -50,7 +50,7 @@ function isBadRequest(error: unknown): error is StoreError {
 
 function noSiblings(cause?: StoreError): StoreError {
   const message =
-    "this key keeps no siblings: use update(), or enable siblings for its prefix in the cluster's settings";
+    "siblings are not enabled for this key: use update(), or enable them for the key's prefix in the cluster's settings";
   return new StoreError('NO_SIBLINGS', message, { outcome: cause?.outcome, cause });
 }
 
@@ -86,7 +86,7 @@ export function writtenAtMsOf(version: string): number {
   return Number.parseInt(version, 10);
 }
 
-/** The version in an `ETag`, even if a proxy has made the tag weak. */
+/** Extracts the version from an `ETag`, ignoring the weak prefix (`W/`) that a proxy may add. */
 export function versionOfTag(tag: string | null): string {
   return (tag ?? '').replace(/^W\//, '').replaceAll('"', '');
 }

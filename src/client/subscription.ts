@@ -23,14 +23,14 @@ export interface SubscribeOptions {
   readonly patterns?: readonly string[];
   /** Called after the client has reconnected. Messages published while it was disconnected are lost. */
   readonly onReconnect?: () => void;
-  /** Ends the subscription. */
+  /** Aborting this signal closes the subscription. */
   readonly signal?: AbortSignal;
 }
 
 export interface Subscription {
   /** Unsubscribes, and closes the connection. */
   end(): void;
-  /** Resolves when the subscription is over: to the error if the cluster rejected it, and otherwise to undefined. */
+  /** Resolves when the subscription is closed. The value is the error if the cluster rejected the subscription, and otherwise undefined. */
   readonly ended: Promise<StoreError | undefined>;
 }
 
@@ -43,12 +43,12 @@ interface EventFields {
   readonly message_base64?: string;
 }
 
-/** Minimum interval between connections, in case a proxy accepts each stream and closes it at once. */
+/** Minimum interval between connections, in case a proxy accepts each stream and closes it immediately. */
 const connectionMsMin = 1_000;
 const finalCodes =
   /^(?:BAD_REQUEST|FOREIGN_PAGE|KEY_TOO_LARGE|LOGIN_REQUIRED|NOT_FOUND|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
-/** Resolves once the subscription is active for messages published at any node. */
+/** Opens a subscription. Resolves once it is active, and so receives messages published on any node. */
 export async function openSubscription(
   failover: Failover,
   path: string,
@@ -64,7 +64,7 @@ export async function openSubscription(
   const headers = { Accept: 'text/event-stream' };
   const open = (): Promise<Sent> =>
     failover.send({ method: 'GET', path, headers, signal: ending.signal, isStream: true });
-  // An error in the listener must not end the subscription.
+  // An exception in the listener must not close the subscription.
   const hear = (data: string): void => failover.callSafely(() => listener(messageOf(data)));
   const follow = async (first: Sent): Promise<StoreError | undefined> => {
     let nextConnection = failover.deadlineAfter(connectionMsMin);

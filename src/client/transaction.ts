@@ -17,7 +17,10 @@ import {
 import { base64Of } from './stored-siblings.ts';
 import type { Reading, Storable } from './value-encoding.ts';
 
-/** Access to the keys of `transact`. All writes commit atomically, and only if none of the keys has changed since it was read. */
+/**
+ * The transaction object that `transact` passes to the application. All its writes commit atomically, and only if none of its keys has
+ * changed since it was read.
+ */
 export interface Transaction {
   /** Returns the value of one of the transaction's keys; undefined if the key does not exist. */
   get(key: Key, as: 'text'): string | undefined;
@@ -49,7 +52,7 @@ export type NewValues<Values extends readonly unknown[]> = {
 /** The result of a read for one key. */
 export interface ReadKey {
   readonly key: Key;
-  /** Undefined for a key without a value. */
+  /** The stored value and its version; undefined if the key does not exist. */
   readonly found: { readonly stored: StoredValue; readonly version: string } | undefined;
 }
 
@@ -84,7 +87,7 @@ export class OpenTransaction implements Transaction {
     const { path, found } = this.#placeOf(key);
     if (found !== undefined) refuseCollection(found.stored);
     const whole = { as: this.#as, ...options };
-    // Encode now, so that a value that cannot be stored throws in the application's call.
+    // Encode the value now only to validate it, so that the error is thrown by `set` rather than at commit.
     encodeOver(value, found?.stored, whole, { numbers: this.#numbers });
     this.#changes.set(path, { kind: 'set', value, options: whole });
   }
@@ -112,7 +115,7 @@ export class OpenTransaction implements Transaction {
     return !this.isChanged && this.#read.size <= 1;
   }
 
-  /** Whether the commit is safe to retry: it replaces an existing version, so it can apply only once. */
+  /** Whether the commit is safe to retry. It is if it changes an existing key, because that key's version can match only once. */
   get isRepeatable(): boolean {
     return [...this.#changes.keys()].some((path) => this.#read.get(path)?.found !== undefined);
   }

@@ -7,11 +7,14 @@ import { takeLeaseAtNode } from './update-leases.ts';
 import type { RequestOptions } from './options.ts';
 import { StoreError, withOutcome } from './store-error.ts';
 
-/** Exponential backoff after a conflict. */
+/** The bounds of the exponential backoff after a conflict. */
 const conflictRestMsMin = 4;
 const conflictRestMsMax = 250;
 
-/** `prepare` reads the keys, and returns a function that does the write. Rejects with `BUSY` if conflicts last until the timeout. */
+/**
+ * Runs an optimistic update until it succeeds without a conflict. On each attempt, `prepare` reads the keys and returns a function that
+ * performs the write. Rejects with `BUSY` if conflicts persist until the timeout.
+ */
 export async function untilUndisturbed<Result>(
   failover: Failover,
   keys: readonly Key[],

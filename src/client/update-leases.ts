@@ -1,8 +1,8 @@
 /**
- * An advisory lease on keys that clients in several processes update at once. Without it, most of their optimistic attempts
- * would conflict, so one node queues the clients (`POST /keys/turn`).
+ * Advisory leases on keys that clients in several processes update concurrently. Under such contention most optimistic updates would
+ * conflict, so one node queues the clients and grants the lease to one at a time (`POST /keys/turn`).
  *
- * Clients with the same node list ask the same node. If it does not reply, they continue without a lease.
+ * Clients with the same node list request the lease from the same node. If that node does not reply, they continue without a lease.
  */
 
 import { readEvents } from './event-stream.ts';
@@ -10,7 +10,7 @@ import type { Failover } from './failover.ts';
 import type { Key } from './found.ts';
 import { keyFieldsOf } from './transaction.ts';
 
-/** Waits for the lease, for at most `waitMs`, and returns a function that releases it; undefined if the node offers no lease. */
+/** Waits up to `waitMs` for the lease, and returns a function that releases it. Returns undefined if the request to the node fails. */
 export async function takeLeaseAtNode(
   failover: Failover,
   keys: readonly Key[],

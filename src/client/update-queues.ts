@@ -1,8 +1,9 @@
 /**
- * Per-key queues that serialize the optimistic updates of all clients in a process, which would otherwise conflict and retry.
- * An `UpdateLock` is a local lock on some keys.
+ * Per-key queues that serialise the optimistic updates of all clients in a process, so that they do not conflict with each other. An
+ * `UpdateLock` is an in-process lock on a set of keys.
  *
- * The locks are only an optimization. Each expires after `updateLockMsMax`, even if its holder is still working or waits for another key.
+ * The locks are only an optimisation. A lock on a key expires after `updateLockMsMax`, even if its holder is still working or is still
+ * waiting for another key.
  */
 
 const updateLockMsMax = 1_000;
@@ -23,7 +24,7 @@ export class UpdateQueues {
     this.#after = after;
   }
 
-  /** Queues for a lock on all of these keys. A caller joins all queues at once, so two callers cannot deadlock. */
+  /** Requests a lock on all of these keys. The caller joins all their queues atomically, so two callers cannot deadlock. */
   take(keys: readonly string[]): UpdateLock {
     const locks = keys.map((key) => this.#takeOne(key));
     return {

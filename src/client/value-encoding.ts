@@ -31,7 +31,10 @@ type IsLost<Value> = [0] extends [1 & Value]
 /** `Value` itself, or `never` if it can't be stored. An unconstrained type, such as `unknown` or a type parameter, is allowed. */
 export type Storable<Value> = true extends IsLost<Value> ? never : Value;
 
-/** Throws a `TypeError` for a value that JSON would lose, such as a function, a `Map`, `NaN` or a `Promise`. */
+/**
+ * Encodes a value, and chooses its content type. Throws a `TypeError` for a value that JSON cannot represent, such as a function, a `Map`,
+ * `NaN` or a `Promise`.
+ */
 export function encodeValue(value: unknown): EncodedValue {
   if (typeof value === 'string') return { body: value, contentType: 'text/plain; charset=utf-8' };
   if (value instanceof Uint8Array) return { body: value, contentType: 'application/octet-stream' };
@@ -47,7 +50,7 @@ export function encodeValue(value: unknown): EncodedValue {
   return { body: text, contentType: 'application/json' };
 }
 
-/** Decodes a body, by default according to its content type. Throws `VALUE_INVALID` if it is not valid UTF-8 or JSON as requested. */
+/** Decodes a body, by default according to its content type. Throws `VALUE_INVALID` for invalid UTF-8 text or invalid JSON. */
 export function decodeValue(
   { contentType, body }: { readonly contentType: string; readonly body: Uint8Array },
   as: Reading = readingOf(contentType, body),
@@ -68,7 +71,7 @@ export function decodeValue(
 export function readingOf(contentType: string, body: string | Uint8Array): Reading {
   const type = contentType.split(';', 1)[0]?.trim().toLowerCase() ?? '';
   if (type === 'application/json' || type.endsWith('+json')) return 'json';
-  // The default content type of curl and wget, for text and binary bodies alike.
+  // curl and wget send this content type by default, for both text and binary bodies, so inspect the body.
   if (type === 'application/x-www-form-urlencoded')
     return typeof body === 'string' || isText(body) ? 'text' : 'bytes';
   return type.startsWith('text/') ? 'text' : 'bytes';

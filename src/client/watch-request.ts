@@ -1,26 +1,30 @@
 /**
  * Builds the body of `POST /keys/watch` for all watches of a client.
  *
- * A node limits the number of keys and prefixes per stream. Above that limit, the client asks for fewer, shorter prefixes that
- * cover them, and drops the events of unwatched keys.
+ * A node limits the number of keys and prefixes per stream. Above that limit, the client subscribes to a few short prefixes that cover all
+ * watched keys, and ignores events for other keys.
  */
 
 import type { Key } from './found.ts';
 import { keyFieldsOf } from './transaction.ts';
 
-/** The keys to watch, or their prefix. */
+/** The target of a watch: a list of keys, or a key prefix. */
 export type Watched = { readonly keys: readonly Key[] } | { readonly prefix: string };
 
-/** A node accepts 1,000 keys and 1,000 prefixes in a body of 1 MiB. `bodyLengthMax` counts characters, of up to three bytes each. */
+/**
+ * Request limits. A node accepts up to 1,000 keys and 1,000 prefixes, in a body of up to 1 MiB. `bodyLengthMax` is in characters, each of
+ * which may take three bytes.
+ */
 const namesMax = 1_000;
 const bodyLengthMax = 300_000;
-/** The number of prefixes is kept low because a node compares each changed key with every prefix. */
+/** Maximum number of covering prefixes. It is low because a node compares each changed key with every prefix. */
 const coveringPrefixesMax = 100;
 const coveringLengthMax = 256;
 
 /**
- * The request bodies to try, from the most exact to the broadest, which covers all keys that the user may read. A node may reject
- * a request for its size, or for a prefix that the user may read only in part. Empty if nothing is watched.
+ * The request bodies to try, from the most specific to the broadest. The broadest covers all keys that the user may read. The fallbacks are
+ * needed because a node may reject a request that is too large, or that has a prefix to which the user has only partial read access.
+ * Returns an empty list if nothing is watched.
  */
 export function watchRequestsOf(watched: readonly Watched[]): readonly string[] {
   const keys = [...new Set(watched.flatMap((each) => ('keys' in each ? each.keys : [])))];
@@ -33,11 +37,11 @@ export function watchRequestsOf(watched: readonly Watched[]): readonly string[] 
   return exact.length > bodyLengthMax ? wider : [exact, ...wider];
 }
 
-/** Truncates the names to the greatest length that leaves at most `coveringPrefixesMax` distinct prefixes. */
+/** Truncates keys and prefixes to the maximum length that leaves at most `coveringPrefixesMax` distinct prefixes. */
 function coveringPrefixes(names: readonly string[]): readonly string[] {
   let covering = [''];
   for (let length = 1; length <= coveringLengthMax; length++) {
-    // A lone surrogate has no UTF-8 encoding.
+    // Do not split a surrogate pair: a lone surrogate has no UTF-8 encoding.
     const longer = new Set(names.map((name) => name.slice(0, length).replace(/[\uD800-\uDBFF]$/, '')));
     if (longer.size > coveringPrefixesMax) break;
     covering = [...longer];
@@ -46,7 +50,7 @@ function coveringPrefixes(names: readonly string[]): readonly string[] {
   return covering;
 }
 
-/** Prefixes are text, so a binary key is covered by its leading ASCII characters. */
+/** The text prefix that covers a key. Prefixes must be text, so for a binary key this is its leading ASCII characters. */
 function textPrefixOf(key: Key): string {
   if (typeof key === 'string') return key;
   const end = key.findIndex((byte) => byte > 0x7f);

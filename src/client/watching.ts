@@ -13,30 +13,33 @@ import type { Watched } from './watch-request.ts';
 export interface WatchTools {
   readonly failover: Failover;
   readonly changed: ChangedKeys;
-  /** Reads a key. If `known` is still its ETag, the response is 304. */
+  /** Reads a key. `known` is the last ETag seen, and the response is 304 if it is still current. */
   readonly look: (key: Key, known: string | undefined) => Promise<Sent>;
-  /** The keys with this prefix. */
+  /** Lists the keys with this prefix. */
   readonly list: (prefix: string) => AsyncIterable<Key>;
 }
 
 interface Known {
   readonly key: Key;
-  /** Differs after each change. Empty for a key without a value; undefined after a failed read. */
+  /** The ETag or causal context, used to detect changes. Empty if the key does not exist; undefined after a failed read. */
   readonly state?: string;
   readonly tag?: string | undefined;
   /** When the value expires, by the nodes' clocks. */
   readonly expiresAtMs?: number;
-  /** On the monotonic clock: the value has expired by this time, even if the local wall clock is far behind. */
+  /** An upper bound for the expiry, on the monotonic clock. It holds even if the local wall clock is far behind. */
   readonly deadline?: number;
 }
 
-/** Nodes send no event for an expiry, and timers stop while a machine sleeps. So the clock is read at least this often. */
+/**
+ * Maximum interval between checks for expired values. The client must poll its clock, because nodes send no event for an expiry, and timers
+ * stop while the machine sleeps.
+ */
 const expiryCheckMsMax = 1_000;
 
 /**
- * Yields a read response for each key, and then for each key that changes, at most once per `everyMs`. Yields an
- * error for a key whose first read fails, or whose error is permanent. In a prefix watch, a key appears once it has
- * a value; if the first listing fails, the error is reported for the prefix itself.
+ * Yields a read response for each key, and then another whenever a key changes, at most once per `everyMs`. Yields an error if the first
+ * read of a key fails, or if a later read fails permanently. A prefix watch reports a key only after the key exists. If its first key
+ * listing fails, the error is yielded with the prefix as the key.
  */
 export async function* statesOf(
   tools: WatchTools,
@@ -65,7 +68,7 @@ class Watch {
   readonly #signal: AbortSignal | undefined;
   readonly #isWatched: (path: string) => boolean;
   readonly #known = new Map<string, Known>();
-  /** The keys to read next, by their paths. */
+  /** The keys to read next, indexed by their URL-encoded form. */
   readonly #due = new Map<string, Key>();
   #isAllDue = true;
   #isFirstListing = true;
@@ -80,7 +83,7 @@ class Watch {
     this.#isWatched = (path) => (prefix === undefined ? paths.has(path) : path.startsWith(prefix));
   }
 
-  /** Called with a key that may have changed; undefined means all keys. */
+  /** Schedules a read of a key that may have changed. `undefined` means that any key may have changed. */
   onNews(key: Key | undefined): void {
     if (key === undefined) this.#isAllDue = true;
     else if (this.#isWatched(pathOf(key))) this.#due.set(pathOf(key), key);
@@ -88,7 +91,10 @@ class Watch {
     this.#wake();
   }
 
-  /** Schedules all keys for reading if a change may have been missed. A failed listing is retried in the next iteration. */
+  /**
+   * Schedules a read of all watched keys, at the start and whenever a change may have been missed. If listing the keys of a prefix fails,
+   * it is retried in the next iteration of the watch loop.
+   */
   async *list(): AsyncGenerator<OutcomeOf<Key, Sent>, void> {
     if (!this.#isAllDue) return;
     const watched = this.#watched;
@@ -119,7 +125,7 @@ class Watch {
     for (const outcome of outcomes) if (this.#note(outcome)) yield outcome;
   }
 
-  /** Resolves once there is something to read. */
+  /** Resolves when a key is due to be read, because it may have changed or expired. */
   async untilDue(): Promise<void> {
     const { failover } = this.#tools;
     for (;;) {

@@ -5,21 +5,23 @@ import type { Address } from '../program/address.ts';
 
 export interface ClusterNode {
   readonly id: NodeId;
-  /** The address of this specific process. Peers use it too, unless `peerAddress` is given. */
+  /**
+   * The address of this process (for a worker, its own address rather than the shared one). Peers use it too, unless `peerAddress` is set.
+   */
   readonly address: Address;
   readonly peerAddress: Address | undefined;
   readonly zone: string;
   readonly weight: number;
-  /** Undefined for a node that is one process. */
+  /** This process's position among the workers of its node; undefined for a single-process node. */
   readonly worker: WorkerPlace | undefined;
 }
 
-/** The place of one process among the workers of a node, see `worker-members.ts`. */
+/** Identifies a worker: one process of a multi-process node (see `worker-members.ts`). */
 export interface WorkerPlace {
-  /** Counts from 1. */
+  /** The worker's number, starting at 1. */
   readonly number: number;
-  /** The id of the node, and of its first worker. */
+  /** The id of the node, which is also the id of its first worker. */
   readonly node: NodeId;
-  /** Clients reach any of the workers here. */
+  /** The client address on which all workers of the node listen. */
   readonly sharedAddress: Address;
 }

@@ -1,7 +1,7 @@
 /**
- * The checked content of `nodes.json`: the members and their shared settings.
+ * The validated content of `nodes.json`: the members and their shared settings.
  *
- * Everything here is valid; `nodes-file.ts` reads the file and refuses mistakes.
+ * `nodes-file.ts` reads and validates the file, so code that uses these types can assume that they are valid.
  */
 
 import { existsSync } from 'node:fs';
@@ -14,15 +14,15 @@ import { formatAddress, type Address, type AddressTls } from '../program/address
 import { UsageFailure } from '../program/command-failure.ts';
 import type { ClusterNode } from './cluster-node.ts';
 
-/** The allowed names of storage engines. Only the log exists; it converts data of `classic-level`. */
+/** The accepted storage engine names. `log` is the only engine. `classic-level` is still accepted, and its data is converted to `log`. */
 export const engines = ['log', 'classic-level'] as const;
 export type Engine = (typeof engines)[number];
 
-/** Remarks on the choice of an engine; none for the log. */
+/** Returns a warning if the obsolete `classic-level` engine is selected. */
 export function engineRemarks(engine: Engine | undefined): string[] {
   if (engine !== 'classic-level') return [];
   return [
-    'the log is now the only storage engine, and classic-level data is converted: leave out "classic-level"',
+    'the log is now the only storage engine, and classic-level data is converted automatically: remove this setting',
   ];
 }
 
@@ -43,38 +43,41 @@ export interface ClientTlsSettings {
   readonly mode: PeerTlsMode;
   /** Whether clients have to present a certificate. */
   readonly clientCertificates: boolean;
-  /** The node whose TLS files are on this machine. They are used to connect to any node whose own files are not here. */
+  /** The node whose TLS files are on this machine. Its files are used to connect to any node whose own files are missing here. */
   readonly localNode?: NodeId | undefined;
 }
 
-/** The users of the cluster, and the files that name them. */
+/** The users of the cluster, and the file that defines them. */
 export interface UsersSettings {
-  /** The file that has the users: the nodes file, or one that it names. */
+  /** The file that defines the users: the nodes file, or a separate users file that it refers to. */
   readonly path: string;
   readonly entries: readonly UserEntry[];
 }
 
 export interface ClusterSettings {
-  /** The nodes file, for messages; undefined for the built-in single node. */
+  /** The path of the nodes file, for use in messages; undefined for the built-in single-node settings. */
   readonly path: string | undefined;
   readonly nodes: readonly ClusterNode[];
   /** The settings that all nodes have in common. */
   readonly config: Omit<NodeConfig, 'id' | 'members'>;
-  /** Other origins whose web pages may use the nodes. */
+  /** Additional origins from which browsers may send requests to the nodes (CORS). */
   readonly allowedOrigins: readonly string[];
-  /** Whether `FLUSHALL` of Redis clients deletes all keys. */
+  /** Whether Redis clients may delete all keys with `FLUSHALL`. */
   readonly redisFlush: boolean;
-  /** Which kinds of Redis transaction on several keys are allowed. */
+  /**
+   * How a Redis transaction that spans key groups is handled. `all` runs it atomically, `batch` runs its plain reads and writes
+   * individually, and `one-key` rejects it.
+   */
   readonly redisTransactions: 'all' | 'batch' | 'one-key';
   readonly durability: Durability;
   readonly peerTls: PeerTlsSettings | undefined;
-  /** TLS for clients; undefined without it. */
+  /** The TLS settings for client connections; undefined if TLS is disabled. */
   readonly tls: ClientTlsSettings | undefined;
-  /** Undefined for a store without users, which is open to all clients. */
+  /** The users; undefined if authentication is disabled, in which case all clients have full access. */
   readonly users: UsersSettings | undefined;
-  /** Settings that are allowed but most likely a mistake, a sentence each. */
+  /** Warnings about settings that are valid but probably a mistake. */
   readonly warnings: readonly string[];
-  /** The fields of the nodes file that a joining node needs too. */
+  /** The fields of the nodes file that are passed on to a joining node. */
   readonly shared: Readonly<Record<string, unknown>>;
 }
 
@@ -94,7 +97,7 @@ export function formatDurability(durability: Durability): string {
   return durability.mode === 'interval' ? `interval:${durability.intervalMs}` : durability.mode;
 }
 
-/** Finds a member by its id; throws `CONFIG_INVALID` naming the known ids. */
+/** Finds a member by its id. If there is none, throws a `CONFIG_INVALID` error that lists the known ids. */
 export function nodeOf(settings: ClusterSettings, id: string): ClusterNode {
   const node = settings.nodes.find((candidate) => candidate.id === id);
   if (node !== undefined) return node;
@@ -116,17 +119,14 @@ export function nodeConfigOf({ config, nodes }: ClusterSettings, id: NodeId): No
   return { ...config, id, members };
 }
 
-/** One replica for each node, up to three, and a majority of them for reads and writes. */
+/** The default quorum for a cluster of this size: N is the number of nodes, up to 3, and R and W are a majority of N. */
 export function quorumFor(nodes: number): { readonly n: number; readonly r: number; readonly w: number } {
   const n = Math.min(nodes, 3);
   const majority = Math.floor(n / 2) + 1;
   return { n, r: majority, w: majority };
 }
 
-/**
- * The files of a node, with `{id}` in their paths replaced by the node's id. Workers of a node share its
- * certificate.
- */
+/** The TLS file paths of a node, with `{id}` replaced by the node's id. All workers of a node share its certificate. */
 export function ofNode<
   Files extends { readonly ca: string | undefined; readonly cert: string; readonly key: string },
 >(files: Files, { id, worker }: Pick<ClusterNode, 'id' | 'worker'>): Files {
@@ -146,7 +146,7 @@ export function reachedBy(node: ClusterNode, tls: ClientTlsSettings | undefined)
   };
 }
 
-/** How this machine connects to a node by TLS. */
+/** The TLS files that a client on this machine uses to connect to a node. */
 export function connectingWith(tls: ClientTlsSettings, node: Pick<ClusterNode, 'id' | 'worker'>): AddressTls {
   const { localNode, clientCertificates } = tls;
   const ofTarget = ofNode(tls, node);
@@ -167,18 +167,18 @@ export function clientAddressOf(node: ClusterNode): Address {
   return node.worker?.sharedAddress ?? node.address;
 }
 
-/** The addresses of a process for clients. A worker has its own and the shared one. */
+/** Formats the client addresses of a process. A worker has two: its own address, and the address shared by all workers of its node. */
 export function addressesOf(node: ClusterNode): string {
   const shared = node.worker === undefined ? '' : ` and ${formatAddress(node.worker.sharedAddress)}`;
   return `${formatAddress(node.address)}${shared}`;
 }
 
-/** The members to start and stop. The first worker stands for all workers of its node. */
+/** The members that commands start and stop. A multi-process node is represented by its first worker. */
 export function startedNodes(settings: Pick<ClusterSettings, 'nodes'>): readonly ClusterNode[] {
   return settings.nodes.filter((node) => node.worker === undefined || node.worker.number === 1);
 }
 
-/** The members of a node: its workers, or the node itself. */
+/** All workers of the node to which `node` belongs; just `node` itself for a single-process node. */
 export function workersOfNode(
   settings: Pick<ClusterSettings, 'nodes'>,
   node: ClusterNode,
@@ -188,14 +188,14 @@ export function workersOfNode(
   return settings.nodes.filter((other) => other.worker?.node === worker.node);
 }
 
-/** `n1 (127.0.0.1:9001)`, as messages name a node. */
+/** Formats a node for messages, as in `n1 (127.0.0.1:9001)`. */
 export function nameOf(node: ClusterNode): string {
   return `${node.id} (${formatAddress(clientAddressOf(node))})`;
 }
 
 /**
- * The TLS files of a node. Each file on the command line replaces its counterpart in the nodes file.
- * Undefined without TLS; throws `UsageFailure` when one of the three is missing.
+ * The peer TLS settings of a node. A path on the command line overrides the corresponding path in the nodes file. Returns undefined if peer
+ * TLS is not configured. Throws `UsageFailure` if only some of the CA, certificate and key are given.
  */
 export function peerTlsFor(
   node: Pick<ClusterNode, 'id' | 'worker'>,
@@ -208,8 +208,7 @@ export function peerTlsFor(
   if (ca === undefined && cert === undefined && key === undefined) return undefined;
   if (ca === undefined || cert === undefined || key === undefined) {
     throw new UsageFailure(
-      'Give all of --peer-ca, --peer-cert and --peer-key, or none: ' +
-        'both ends of a connection present a certificate.',
+      'Give all of --peer-ca, --peer-cert and --peer-key, or none: ' + 'peer connections use mutual TLS.',
     );
   }
   return ofNode({ ca, cert, key, mode: inFile?.mode ?? 'required' }, node);

@@ -1,10 +1,10 @@
 /**
- * The nodes of a cluster on this machine: the nodes of the nodes file, plus nodes that have joined since,
- * minus nodes that have left.
+ * Finds the nodes of a cluster that are on this machine: the nodes in the nodes file, plus nodes that have joined since the file was
+ * written, minus nodes that have left.
  *
- * Each data folder holds its node's latest cluster record (the agreed membership, in `cluster.json`), so the newest record defines the
- * members, even while no node runs. Two clusters may share a parent folder, so records with a different cluster id or `founding` (the
- * fingerprint of the initial configuration) are ignored.
+ * Each data folder holds its node's latest cluster record (the agreed membership, in `cluster.json`). The newest record therefore defines
+ * the members, even if no node is running. Two clusters may share a parent folder, so records with a different cluster id or `founding`
+ * (the fingerprint of the initial configuration) are ignored.
  */
 
 import { join } from 'node:path';
@@ -17,12 +17,13 @@ import { nodesOfRecord, type FileNodes } from './record-nodes.ts';
 
 export interface LocalMembers {
   readonly nodes: readonly ClusterNode[];
-  /** Undefined while the nodes file alone defines the members. */
+  /** The newest cluster record; undefined if there is none, in which case the nodes file defines the members. */
   readonly record: ClusterRecord | undefined;
 }
 
 /**
- * `founding` identifies the cluster of the nodes file. Its records count even if the folders of all initial members are gone.
+ * Reads the membership from the data folders under `dataRoot`. `founding` is the fingerprint of the nodes file. It identifies the cluster's
+ * records if the folders of all initial members have been deleted.
  */
 export async function localMembers(
   file: FileNodes,
@@ -41,7 +42,7 @@ export async function localMembers(
     .filter((other) => clusterId === undefined || (other?.id ?? clusterId) === clusterId);
   const record = newest(ofCluster) ?? own;
   if (record === undefined) return { nodes: file.nodes, record: undefined };
-  // Members on other machines have no folder here.
+  // Omit members that joined on other machines. They have no data folder here.
   const nodes = nodesOfRecord(record.members, file).filter(
     (node) => file.nodes.includes(node) || folders.includes(folderOf(node)),
   );
@@ -65,7 +66,7 @@ function newest(records: readonly (ClusterRecord | undefined)[]): ClusterRecord 
 }
 
 async function stateIn(folder: string): Promise<ClusterState | undefined> {
-  // The node itself reports unreadable data, which stops only that node.
+  // Ignore an unreadable file. The affected node reports the error itself, and the other nodes must remain usable.
   const file = await ClusterFile.open(new FileDisk({ root: folder })).catch(() => undefined);
   return file?.state;
 }

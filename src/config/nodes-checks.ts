@@ -1,6 +1,6 @@
 /**
- * Checks `nodes.json` across its fields: repeated names and addresses, and numbers that contradict each
- * other. The defaults of quorum and timing are here too, because the checks include them.
+ * Cross-field validation of `nodes.json`: duplicate ids and addresses, and settings that contradict each other. The quorum and timing
+ * defaults are also applied here, because the checks depend on them.
  */
 
 import { problemWithCaches } from '../core/caches/cache-limits.ts';
@@ -18,7 +18,7 @@ import type { NodesFile } from './nodes-schema.ts';
 import { engineRemarks } from './cluster-settings.ts';
 import { hasWorkers, membersOf, workerProblems, workersOf } from './worker-members.ts';
 
-/** Every contradiction in the file, a sentence each. */
+/** Returns an error message for each contradiction in the file. */
 export function contradictionsOf(file: NodesFile): string[] {
   const problems: string[] = [];
   const { n, r, w } = quorumOf(file);
@@ -31,7 +31,7 @@ export function contradictionsOf(file: NodesFile): string[] {
   }
   if (r > n) problems.push(`r is ${r}, but must be at most n, which is ${n}`);
   if (w > n) problems.push(`w is ${w}, but must be at most n, which is ${n}`);
-  // Duplicates include the addresses of workers, which are known only if the workers are valid.
+  // The duplicate check derives the workers' addresses, so it can run only if the worker settings are valid.
   const workers = problemsOfWorkers(file);
   problems.push(...workers, ...(workers.length === 0 ? duplicates(file) : []));
   problems.push(...partitionProblems(file), ...timingProblems(file));
@@ -57,19 +57,19 @@ function problemsOfWorkers(file: NodesFile): string[] {
   );
   const members = memberCount(file);
   if (members > limits.membersMax) {
-    problems.push(`the nodes have ${members} workers together, but may have at most ${limits.membersMax}`);
+    problems.push(`the nodes have ${members} workers in total, but the maximum is ${limits.membersMax}`);
   }
   if (!nodes.some(hasWorkers)) return problems;
   const zones = new Set(nodes.map((node) => node.zone));
   if (zones.has(undefined) && zones.size > 1) {
     problems.push(
-      'some nodes have a zone; with workers either all or none must have one (a machine is a zone)',
+      'only some nodes have a zone; in a cluster with workers, set a zone on all nodes, or on none to make each machine its own zone',
     );
   } else if (!zones.has(undefined) && zones.size < quorumOf(file).n && nodes.length >= quorumOf(file).n) {
     // Placement spreads replicas over zones, not machines, so a zone with two replicas might keep both on one machine.
     problems.push(
-      `n is ${quorumOf(file).n} and there are ${zones.size} zones; with workers there must be at least n, ` +
-        'or none: two replicas of a key could be on one machine',
+      `n is ${quorumOf(file).n} and there are ${zones.size} zones, so two replicas of a key could be on one machine; ` +
+        'in a cluster with workers, define at least n zones, or none',
     );
   }
   return problems;
@@ -98,7 +98,7 @@ function duplicates(file: NodesFile): string[] {
   return problems;
 }
 
-/** A canonical form for comparing addresses. `localhost` is the only name whose IP address is fixed. */
+/** The canonical form of an address, for comparisons. Only `localhost` is resolved, because other host names have no fixed IP address. */
 function placeOf({ host, port }: Address): string {
   return formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host, port });
 }
@@ -111,7 +111,7 @@ function partitionProblems(file: NodesFile): string[] {
     const derived = partitionsFor(file.nodes.length, vnodes);
     if (derived >= members) return [];
     return [
-      `vnodes is ${vnodes}, which makes ${derived} partitions, but there must be at least ${members}, ` +
+      `vnodes is ${vnodes}, which gives ${derived} partitions, but there must be at least ${members}, ` +
         'the number of workers',
     ];
   }
@@ -130,7 +130,7 @@ function timingProblems(file: NodesFile): string[] {
   if (timing.peerDownAfterMs <= timing.heartbeatMs) {
     problems.push(
       `timing.peerDownAfterMs is ${timing.peerDownAfterMs}, but must be above timing.heartbeatMs, ` +
-        `which is ${timing.heartbeatMs}: between two heartbeats every peer is silent`,
+        `which is ${timing.heartbeatMs}; otherwise healthy peers would be marked down between heartbeats`,
     );
   }
   if (timing.hintRetryMsMax < timing.hintRetryMsMin) {
@@ -146,13 +146,13 @@ export function quorumOf(file: NodesFile): QuorumSettings {
   return { n: file.n ?? defaultQuorum.n, r: file.r ?? defaultQuorum.r, w: file.w ?? defaultQuorum.w };
 }
 
-/** The timing, with defaults. */
+/** The timing settings of the file, with defaults applied. */
 export function timingOf(file: NodesFile): Timing {
   const given = Object.entries(file.timing ?? {}).filter(([, value]) => value !== undefined);
   return { ...defaultTiming, ...Object.fromEntries(given) };
 }
 
-/** Settings that are allowed but most likely a mistake, a sentence each. */
+/** Returns a warning for each setting that is valid but probably a mistake. */
 export function warningsOf(file: NodesFile): string[] {
   const { n, r, w } = quorumOf(file);
   const warnings = engineRemarks(file.engine);
@@ -160,7 +160,7 @@ export function warningsOf(file: NodesFile): string[] {
     warnings.push(`r + w is ${r + w}, not above n (${n}): a read may miss an acknowledged write`);
   }
   if (file.partitions !== undefined && file.vnodes !== undefined) {
-    warnings.push('vnodes is not used, because partitions is given');
+    warnings.push('vnodes is ignored because partitions is set');
   }
   if (file.nodes.some(hasWorkers) && file.nodes.length < n) {
     const nodes = file.nodes.length === 1 ? 'is one node' : `are ${file.nodes.length} nodes`;
@@ -173,7 +173,7 @@ export function warningsOf(file: NodesFile): string[] {
     if (!prefix.endsWith('*')) continue;
     const meant = JSON.stringify(prefix.slice(0, -1));
     warnings.push(
-      `the cache ${JSON.stringify(prefix)} matches only keys with a literal *: write ${meant} for all keys with this prefix`,
+      `the cache ${JSON.stringify(prefix)} matches only keys with a literal *: use ${meant} to match all keys with this prefix`,
     );
   }
   return warnings;

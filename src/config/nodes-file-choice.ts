@@ -1,6 +1,6 @@
 /**
- * Chooses the default nodes file: `./nodes.json`, or else the one in the package, a cluster of three on this
- * machine, so that the first command works in an empty folder.
+ * Chooses the default nodes file: `./nodes.json` if it exists, or else the file bundled with the package. The bundled file describes a
+ * local three-node cluster, so that commands work in an empty folder.
  */
 
 import { existsSync } from 'node:fs';
@@ -20,11 +20,11 @@ export function nodesFilePath(config: string): string {
 }
 
 /**
- * Reads the nodes file for a value of `--config`; throws `CONFIG_INVALID`. The result has the present members, as recorded in the
- * data folders of this machine. For a non-default file, `dataRoot` must say where these folders are.
+ * Reads the nodes file for a value of `--config`; throws `CONFIG_INVALID`. The result lists the current members, as recorded in the data
+ * folders under `dataRoot`. Without `dataRoot`, the data folders are consulted only for the default nodes file.
  */
 export async function readNodesFileOrDefault(config: string, dataRoot?: string): Promise<ClusterSettings> {
-  // Loaded late: commands with an address need no file and should not wait for its schema.
+  // Import lazily, so that commands that are given a node address do not pay for loading the schema.
   const { readNodesFile } = await import('./nodes-file.ts');
   const file = await readNodesFile(nodesFilePath(config));
   const root = dataRoot ?? (config === defaultConfigPath ? defaultDataRoot : undefined);

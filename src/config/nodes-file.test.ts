@@ -293,7 +293,7 @@ test('numbers, true and false may stand in quotation marks', () => {
 });
 
 test('a cache whose keys would begin with a star is allowed with a warning', () => {
-  assert.match(read({ caches: { 'cache:*': '2 GB' } }).warnings.join(), /write "cache:" for all keys/);
+  assert.match(read({ caches: { 'cache:*': '2 GB' } }).warnings.join(), /use "cache:" to match all keys/);
 });
 
 test('a quorum that may miss its own writes is allowed with a warning', () => {

@@ -1,10 +1,9 @@
 /**
- * `nodes.json`: the members of a cluster and their shared settings, checked before anything starts.
+ * Reads and validates `nodes.json`, which defines the members of a cluster and their shared settings.
  *
- * The check is strict, because a misspelt field would silently have no effect, and two nodes with different
- * quorums lose writes. It reports all problems at once, each with the file, the field, its value and the
- * allowed values. The schema is the Go demo's (`nodes[].id`, `nodes[].addr`, `vnodes`, `n`, `r`, `w`) with
- * optional fields added.
+ * Validation is strict, because a misspelt field would silently have no effect, and nodes with different quorums can lose writes. All
+ * problems are reported together, each with the file, the field, its value and the allowed values. The fields `nodes[].id`, `nodes[].addr`,
+ * `vnodes`, `n`, `r` and `w` are compatible with the Go demo, a separate Dynamo-style store. All other fields are optional.
  */
 
 import { dirname, resolve } from 'node:path';
@@ -36,7 +35,10 @@ import { checkUsers } from './users-schema.ts';
 import { membersOf, workersOf, type NodeEntry } from './worker-members.ts';
 import { parseJson, readJsonText } from '../program/json-file.ts';
 
-/** Reads and checks a file, for the node `self` or for a command; throws `CONFIG_INVALID` with every problem found. */
+/**
+ * Reads and validates a nodes file. `self` is the id of the calling node; CLI commands omit it. Throws a `CONFIG_INVALID` error that lists
+ * all problems.
+ */
 export async function readNodesFile(path: string, self?: string): Promise<ClusterSettings> {
   const settings = await withUsersRead(parseNodesFile(await readJsonText(path, fileHint), path), path);
   return withLocalCertificate(settings, self);
@@ -59,7 +61,7 @@ async function withUsersRead(settings: ClusterSettings, path: string): Promise<C
     : { ...settings, users: await readUsersFile(users.path) };
 }
 
-/** Reads the users of a file beside the nodes file. Throws `CONFIG_INVALID`. */
+/** Reads and validates a separate users file. Throws `CONFIG_INVALID`. */
 async function readUsersFile(path: string): Promise<UsersSettings> {
   const checked = checkUsers(parseJson(await readJsonText(path, usersHint), path));
   if (!checked.ok) throw refusal(path, checked.problems);
@@ -67,8 +69,8 @@ async function readUsersFile(path: string): Promise<UsersSettings> {
 }
 
 /**
- * Checks the text of a nodes file; `path` is only for messages. A separate users file is not read, so in that case the result has an
- * empty user list, which admits no client. Throws `CONFIG_INVALID`.
+ * Parses and validates the text of a nodes file; `path` names the file in messages. If the file refers to a separate users file, that file
+ * is not read, and the result has an empty user list, which rejects all clients. Throws `CONFIG_INVALID`.
  */
 export function parseNodesFile(text: string, path: string): ClusterSettings {
   const fields = parseJson(text, path);
@@ -80,7 +82,10 @@ export function parseNodesFile(text: string, path: string): ClusterSettings {
   return settingsOf(shape.file, path, fields as Readonly<Record<string, unknown>>);
 }
 
-/** The settings of a node that has joined: fields of a nodes file without `nodes`. Throws `CONFIG_INVALID`. */
+/**
+ * Builds the settings of a node that joined an existing cluster. `fields` has the fields of a nodes file, except `nodes`. Throws
+ * `CONFIG_INVALID`.
+ */
 export async function parseSharedSettings(
   fields: Readonly<Record<string, unknown>>,
   { nodes, path }: { readonly nodes: readonly ClusterNode[]; readonly path: string },
@@ -91,19 +96,19 @@ export async function parseSharedSettings(
 }
 
 const fileHint =
-  'A cluster of three on this machine: {"nodes":[{"id":"n1","addr":"127.0.0.1:9001"},' +
+  'Example for a local three-node cluster: {"nodes":[{"id":"n1","addr":"127.0.0.1:9001"},' +
   '{"id":"n2","addr":"127.0.0.1:9002"},{"id":"n3","addr":"127.0.0.1:9003"}],"vnodes":64,"n":3,"r":2,"w":2}';
 
 const usersHint = 'Add a user: mini-dynamo user add alice --write cart/';
 
-/** `fields` is the file as it was written. */
+/** Builds the settings from a validated `file`, applying defaults. `fields` is the raw JSON of the same file. */
 function settingsOf(
   file: NodesFile,
   path: string,
   fields: Readonly<Record<string, unknown>>,
 ): ClusterSettings {
   const tls = clientTlsOf(file, path);
-  // Counts nodes, not workers, so that adding workers keeps the number of partitions.
+  // Count nodes, not workers, so that adding workers does not change the number of partitions.
   const partitions = file.partitions ?? partitionsFor(file.nodes.length, file.vnodes ?? defaultVnodes);
   const ofEachNode = new Set(['nodes', 'vnodes', 'engine', 'peerTls', 'tls', 'users']);
   const shared = Object.entries(fields).filter(([name]) => !ofEachNode.has(name));
@@ -147,7 +152,7 @@ export function singleNodeSettings(entry: NodeEntry): ClusterSettings {
   return { ...settingsOf({ ...fields, nodes: [entry] }, '', fields), path: undefined };
 }
 
-/** Paths are relative to the folder of the nodes file, not to the working directory. */
+/** The peer TLS settings. Paths are resolved relative to the folder of the nodes file, not to the working directory. */
 function peerTlsOf({ peerTls }: NodesFile, path: string): PeerTlsSettings | undefined {
   if (peerTls === undefined) return undefined;
   const at = (file: string): string => resolve(dirname(path), file);

@@ -1,6 +1,6 @@
 /**
- * The shape of `nodes.json`, field by field. Every schema's error text starts with "must be", so that `schema-problems.ts` can build a
- * sentence from it.
+ * The schema of `nodes.json`, field by field. Each error text starts with "must be", so that `schema-problems.ts` can build a sentence from
+ * it.
  */
 
 import * as z from 'zod';
@@ -30,7 +30,7 @@ const groupsSchema = z.array(z.string({ error }), { error }).superRefine((names,
 
 const idForm = '1 to 64 letters, digits, "_" or "-"';
 
-/** Reads a number in quotation marks as a number. */
+/** Converts a numeric string, such as "3", to a number. Returns any other value unchanged. */
 function numberIn(written: unknown): unknown {
   return typeof written === 'string' && /^\s*\d+(?:\.\d+)?\s*$/.test(written) ? Number(written) : written;
 }
@@ -51,7 +51,7 @@ function text(form: string, pattern: RegExp): z.ZodString {
   return z.string({ error }).regex(pattern, { error });
 }
 
-/** A schema for a text that `parse` turns into a value. */
+/** A schema for a string that `parse` converts to a value. `form` describes the valid strings in the error message. */
 function parsed<Value>(form: string, parse: (text: string) => Value | undefined) {
   const error = `must be ${form}`;
   return z.string({ error }).transform((value, context): Value => {
@@ -62,13 +62,13 @@ function parsed<Value>(form: string, parse: (text: string) => Value | undefined)
   });
 }
 
-/** A schema for a number within bounds, which `form` describes in words. */
+/** A schema for an optional number. `check` adds the bounds, and `form` describes them in the error message. */
 function number(form: string, check: (schema: z.ZodNumber, error: string) => z.ZodNumber) {
   const error = `must be ${form}`;
   return z.preprocess(numberIn, check(z.number({ error }), error)).optional();
 }
 
-/** A schema for one of these texts. `meaning` is added to the error message. */
+/** A schema for an optional string that must be one of `choices`. `meaning` is appended to the error message. */
 function choice<const Choices extends readonly [string, ...string[]]>(choices: Choices, meaning = '') {
   const error = `must be ${choices.map((each) => `"${each}"`).join(' or ')}${meaning}`;
   return z.enum(choices, { error }).optional();
@@ -119,7 +119,7 @@ const timingSchema = z.strictObject(
     floorLagMs: timingMs,
     awaitRemovedMs: integer(1, 30 * 86_400_000).optional(),
   },
-  { error: `must be an object with some of ${Object.keys(defaultTiming).join(', ')}` },
+  { error: `must be an object with any of these fields: ${Object.keys(defaultTiming).join(', ')}` },
 );
 
 const pathForm = 'the path of a PEM file, relative to this file; {id} stands for the id of the node';
@@ -155,7 +155,7 @@ const fileSchema = z.strictObject(
     timing: timingSchema.optional(),
     antiEntropy: flag('anti-entropy is enabled'),
     hintedHandoff: flag('hinted handoff is enabled'),
-    redisFlush: flag('FLUSHALL of Redis clients may delete all keys'),
+    redisFlush: flag('Redis clients may delete all keys with FLUSHALL'),
     redisTransactions: choice(['all', 'batch', 'one-key'], ': the mode of Redis transactions'),
     allowedOrigins: z
       .array(parsed('an origin such as "https://app.example.org", without a path or "*"', parseOrigin), {
@@ -168,7 +168,10 @@ const fileSchema = z.strictObject(
     siblings: siblingsSchema.optional(),
     groups: groupsSchema.optional(),
     caches: cachesSchema.optional(),
-    upgrade: choice(['automatic', 'manual'], ': whether mini-dynamo upgrade has to finalize an upgrade'),
+    upgrade: choice(
+      ['automatic', 'manual'],
+      ': with "manual", you finalize each upgrade by running "mini-dynamo upgrade"',
+    ),
     engine: choice(engines),
     durability: parsed(durabilityForm, parseDurability).optional(),
     peerTls: peerTlsSchema.optional(),

@@ -1,8 +1,8 @@
 /**
  * Converts the members of a cluster record (the membership and settings that the cluster has agreed on) to nodes with addresses.
  *
- * A nodes file takes precedence for the addresses of its nodes: an address can change there while the record, which needs a
- * majority, still names the former address.
+ * For a node that is listed in the nodes file, the address in the file takes precedence. An operator can edit the file at any time, but
+ * updating the record needs a majority, so the record may still have the old address.
  */
 
 import { foundingRecord, type ClusterMember, type ClusterRecord } from '../core/ring/cluster-record.ts';
@@ -13,13 +13,13 @@ import { formatAddress, parseAddress, type Address } from '../program/address.ts
 import { clientAddressOf, reachedBy, type ClusterSettings } from './cluster-settings.ts';
 import type { ClusterNode } from './cluster-node.ts';
 
-/** The nodes of a nodes file, and the TLS settings by which clients reach all of them. */
+/** The nodes listed in a nodes file, and the TLS settings that clients use to connect to them. */
 export type FileNodes = Pick<ClusterSettings, 'nodes' | 'tls'>;
 
 /** A placeholder for a node that has no nodes file. */
 export const noFile: FileNodes = { nodes: [], tls: undefined };
 
-/** The members as nodes. A member that `file` lists too is taken from the file. */
+/** Converts members to nodes. If the nodes file also lists a member, the file's entry is used. */
 export function nodesOfRecord(
   members: readonly ClusterMember[],
   { nodes, tls }: FileNodes,
@@ -30,9 +30,9 @@ export function nodesOfRecord(
 }
 
 /**
- * The members as a command on this machine reaches them. Nodes in containers use host names that don't resolve outside, so commands use
- * their published ports. If the file has all its nodes published on one host, nodes that joined later are assumed to be published on
- * that host too.
+ * Converts members to nodes, with addresses that a CLI command on this machine can reach. Nodes in containers have host names that do not
+ * resolve outside the container network, so commands must use their published ports. If all nodes in the file are published on the same
+ * host, nodes that joined later are assumed to be published on that host too.
  */
 export function nodesFromHere(members: readonly ClusterMember[], file: FileNodes): readonly ClusterNode[] {
   const listed = members.flatMap((member) => {
@@ -142,6 +142,6 @@ function addressOf(member: ClusterMember, field: 'address' | 'clients'): Address
   if (parsed.ok) return parsed.address;
   throw new StoreError(
     'RECORD_INVALID',
-    `the ${field} of ${member.id}, ${member[field]}, must be ${parsed.allowed}`,
+    `invalid cluster record: the "${field}" field of member ${member.id} is ${member[field]}, but must be ${parsed.allowed}`,
   );
 }

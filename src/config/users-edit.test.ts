@@ -63,7 +63,7 @@ test('a refused change leaves the file as it was', async (context) => {
   const long = { token, write: ['x'.repeat(1 << 20)] };
   await assert.rejects(
     changeUsers(path, adding('bob', long)),
-    /would have \d+ bytes, and nodes read at most/,
+    /would grow to \d+ bytes, which exceeds the limit/,
   );
   assert.equal(await readFile(path, 'utf8'), before);
   assert.deepEqual(await readdir(join(path, '..')), ['nodes.json']);

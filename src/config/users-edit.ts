@@ -1,4 +1,4 @@
-/** Reads and changes the users of a nodes file. They are in that file, or in another one that it names. */
+/** Reads and edits the users of a cluster. They are stored in the nodes file, or in a separate users file that it refers to. */
 
 import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
@@ -11,7 +11,7 @@ import { rewriteFile } from '../program/rewrite-file.ts';
 import { parseNodesFile } from './nodes-file.ts';
 import { checkUsers } from './users-schema.ts';
 
-/** A user as the file has it. */
+/** A user, in the format of the file. */
 export interface StoredUser {
   readonly password?: string;
   readonly token?: string;
@@ -23,16 +23,16 @@ export interface StoredUser {
 }
 
 export interface StoredUsers {
-  /** The file that has the users. */
+  /** The file in which the users are stored. */
   readonly path: string;
   readonly users: ReadonlyMap<string, StoredUser>;
-  /** Returns the text of that file with its users replaced by `users`. Throws `CONFIG_INVALID` if a node would refuse them. */
+  /** Returns the text of the file at `path`, with its users replaced by `users`. Throws `CONFIG_INVALID` if the result is invalid. */
   readonly textWith: (users: ReadonlyMap<string, StoredUser>) => string;
 }
 
-/** Reads the users of a nodes file; none if it has none yet. Throws `CONFIG_INVALID`. */
+/** Reads the users that a nodes file defines or refers to. The map is empty if there are none. Throws `CONFIG_INVALID`. */
 export async function readUsers(nodesPath: string): Promise<StoredUsers> {
-  const text = await readJsonText(nodesPath, 'Users are stored in the nodes file; name it with -c.');
+  const text = await readJsonText(nodesPath, 'Users are stored in the nodes file. Specify its path with -c.');
   parseNodesFile(text, nodesPath);
   const { users } = parseJson(text, nodesPath) as { readonly users?: string | Record<string, StoredUser> };
   if (typeof users === 'string') return await readUsersFile(resolve(dirname(nodesPath), users));
@@ -52,8 +52,8 @@ export async function readUsers(nodesPath: string): Promise<StoredUsers> {
 }
 
 /**
- * Applies `change` to the users, and resolves to the result. Other commands that change users wait meanwhile.
- * Throws `CONFIG_INVALID`, with nothing written, if a node would refuse the changed users.
+ * Applies `change` to the users, saves them, and returns the new users. The file is locked, so concurrent edits are serialised. If the new
+ * users are invalid, throws `CONFIG_INVALID` and writes nothing.
  */
 export async function changeUsers(
   nodesPath: string,
@@ -71,7 +71,7 @@ export async function changeUsers(
       if (bytes <= programLimits.nodesFileBytesMax) return text;
       throw new StoreError(
         'CONFIG_INVALID',
-        `${path} would have ${bytes} bytes, and nodes read at most ${programLimits.nodesFileBytesMax}`,
+        `${path} would grow to ${bytes} bytes, which exceeds the limit of ${programLimits.nodesFileBytesMax} bytes`,
       );
     },
   });
@@ -108,8 +108,8 @@ function refuseUnlessValid(raw: unknown, path: string): void {
 }
 
 /**
- * Formats `users` as a JSON object. If there is existing text (`written`), only the changed users are edited in it. Otherwise each user
- * gets one line. `gap` is the white space before the "users" field in the file.
+ * Formats `users` as a JSON object. `written` is the existing text of that object, if any; only the changed users are edited in it. Without
+ * existing text, each user is written on one line. `gap` is the white space before the "users" field in the file.
  */
 function usersText(written: string | undefined, users: ReadonlyMap<string, StoredUser>, gap: string): string {
   if (written === undefined) {

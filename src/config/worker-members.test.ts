@@ -140,7 +140,7 @@ test('zones of the file keep copies apart if there are enough of them', () => {
   assert.match(problemsOf(machines([2, 2, 1], ['a', 'a', 'b'])), /n is 3 and there are 2 zones/);
   const [first, ...others] = machines([2, 1, 1]);
   assert.ok(first !== undefined);
-  assert.match(problemsOf([{ ...first, zone: 'a' }, ...others]), /either all or none must have one/);
+  assert.match(problemsOf([{ ...first, zone: 'a' }, ...others]), /set a zone on all nodes, or on none/);
 });
 
 test('fewer machines than copies are allowed with a warning', () => {
@@ -162,9 +162,9 @@ test('impossible workers are refused with the field, its value and the allowed v
   const changed = (changes: Partial<Entry>): string => problemsOf([{ ...first, ...changes }, ...others]);
   assert.match(
     problemsOf([{ id: 'n1', addr: '127.0.0.1:9001', workers: 2 }, ...others]),
-    /nodes\[0\]\.peerAddr is missing; with workers it must be host:port/,
+    /nodes\[0\]\.peerAddr is missing; a node with workers needs one: the host:port/,
   );
-  assert.match(changed({ peerAddr: '127.0.0.1:65535' }), /has port 65535, but must have one up to 65534/);
+  assert.match(changed({ peerAddr: '127.0.0.1:65535' }), /has port 65535, but the maximum is 65534/);
   assert.match(
     changed({ peerAddr: '127.0.0.1:9001' }),
     /nodes\[0\]\.peerAddr is "127\.0\.0\.1:9001", but must differ from nodes\[0\]\.addr/,
@@ -180,7 +180,7 @@ test('impossible workers are refused with the field, its value and the allowed v
   assert.match(changed({ id: 'x'.repeat(63) }), /nodes\[0\]\.id is too long/);
   assert.match(
     problemsOf(machines([64, 64, 64, 64, 2])),
-    /have 258 workers together, but may have at most 256/,
+    /have 258 workers in total, but the maximum is 256/,
   );
   assert.match(
     problemsOf(machines([5, 4, 3]), { partitions: 8 }),

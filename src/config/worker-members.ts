@@ -1,13 +1,13 @@
 /**
- * The workers of a node: processes on one machine, each with its own place in the ring.
+ * Expands a node into its workers: processes on one machine, each of which is a separate member of the ring.
  *
- * A node with `"workers": 3` stands for three members. The first has the id of the node, so that a node keeps its data when workers are
- * added; the others are `<id>-2` and `<id>-3`. All of them listen at `addr`. For peers and operators, worker 1 listens at `peerAddr`,
- * and each further worker at the next port. The entry of the node alone determines all this, so every node of the cluster computes the
- * same members.
+ * A node with `"workers": 3` becomes three members. The first has the id of the node, so that a node keeps its data when workers are added.
+ * The others are `<id>-2` and `<id>-3`. All workers listen for clients on `addr`. For peers and operators, worker 1 listens on `peerAddr`,
+ * and the other workers on the following ports. All of this is derived from the node's entry in the nodes file, so every node of the
+ * cluster computes the same members.
  *
- * Workers of one node share its zone, so copies of a key go to different machines if there are enough. In a
- * file without zones each machine is a zone.
+ * Workers share the zone of their node, so the replicas of a key are placed on different machines if there are enough machines. If the file
+ * defines no zones, each machine is its own zone.
  */
 
 import { isNodeId, type NodeId } from '../core/config.ts';
@@ -25,7 +25,7 @@ export interface NodeEntry {
   readonly workers?: number | undefined;
 }
 
-/** The members of these nodes, in their order. Throws `CONFIG_INVALID` for impossible workers. */
+/** Expands node entries into members, one per worker, in file order. Throws `CONFIG_INVALID` if the worker settings are invalid. */
 export function membersOf(entries: readonly NodeEntry[]): ClusterNode[] {
   // Only clusters with workers default to one zone per machine. Doing so in other clusters would move their existing keys.
   const machinesAreZones = entries.some(hasWorkers);
@@ -50,7 +50,7 @@ export function membersOf(entries: readonly NodeEntry[]): ClusterNode[] {
   });
 }
 
-/** Whether a node is more than one process. */
+/** Whether a node runs more than one worker process. */
 export function hasWorkers(entry: NodeEntry): boolean {
   return workersOf(entry) > 1;
 }
@@ -59,25 +59,25 @@ export function workersOf(entry: NodeEntry): number {
   return entry.workers ?? 1;
 }
 
-/** The problems of one entry with its workers, each phrased to follow the name of the entry in a message. */
+/** Validates the worker settings of a node entry. Each message starts with a field name, and the caller prefixes `nodes[i].` to it. */
 export function workerProblems(entry: NodeEntry): string[] {
   if (!hasWorkers(entry)) return [];
   const problems: string[] = [];
   const workers = workersOf(entry);
   if (!isNodeId(`${entry.id}-${workers}`)) {
     problems.push(
-      `id is too long: its last worker is called ${entry.id}-${workers}, and ids have 64 characters at most`,
+      `id is too long: the id of the last worker, ${entry.id}-${workers}, would exceed 64 characters`,
     );
   }
   if (entry.peerAddr === undefined) {
     problems.push(
-      `peerAddr is missing; with workers it must be host:port, the address of ${entry.id} for its peers; ` +
-        `each further worker has the next port`,
+      `peerAddr is missing; a node with workers needs one: the host:port on which ${entry.id} listens for peers. ` +
+        `Its other workers use the following ports`,
     );
   } else if (entry.peerAddr.port + workers - 1 > portMax) {
     problems.push(
-      `peerAddr has port ${entry.peerAddr.port}, but must have one up to ${portMax - workers + 1}: ` +
-        `${workers} workers take as many ports from there on`,
+      `peerAddr has port ${entry.peerAddr.port}, but the maximum is ${portMax - workers + 1}: ` +
+        `${workers} workers need ${workers} consecutive ports`,
     );
   }
   return problems;
@@ -89,7 +89,7 @@ function workerId(node: NodeId, number: number): NodeId {
   if (number === 1) return node;
   const id = `${node}-${number}`;
   if (isNodeId(id)) return id;
-  throw new StoreError('CONFIG_INVALID', `${id} is no node id`);
+  throw new StoreError('CONFIG_INVALID', `${id} is not a valid node id`);
 }
 
 function workerAddress(entry: NodeEntry, number: number): Address {

@@ -1,13 +1,16 @@
 /**
  * An adaptive concurrency limit for client requests, driven by their latency.
  *
- * Requests in flight = throughput × latency (Little's law). Once throughput is at its maximum, more requests only delay one
- * another. So the limit shrinks when latency exceeds a target, and grows when the limit was reached and latency met the target
- * (the gradient of Netflix's concurrency-limits; AIMD, Chiu and Jain 1989). The target is a small multiple of the baseline: the
- * latency with few requests in flight. A slow disk or network therefore does not count as load: the limit falls to its minimum,
- * the new latency becomes the baseline, and the limit recovers. A window without any reply means that peers hang, so the limit grows.
+ * Requests in flight = throughput × latency (Little's law). Once throughput is at its maximum, more requests only delay one another. So
+ * after each measurement window, the limit shrinks if latency exceeded a target, and grows if the limit was reached and latency met the
+ * target. This follows the gradient algorithm of Netflix's concurrency-limits, and AIMD (Chiu and Jain, 1989).
  *
- * This file only decides; `replica/requests/admission-gate.ts` measures. Simplification: reads and writes count the same.
+ * The target is a small multiple of the baseline, which is the latency with few requests in flight. A slow disk or network is therefore not
+ * mistaken for lasting overload: the limit falls to its minimum, the new latency becomes the baseline, and the limit recovers. If no
+ * request completes in a window, the cause is assumed to be unresponsive peers rather than load, so the limit may grow.
+ *
+ * This file only computes the limit; `replica/requests/admission-gate.ts` takes the measurements. For simplicity, reads and writes have the
+ * same weight.
  */
 
 import { limits } from './limits.ts';
@@ -36,14 +39,14 @@ export const admissionBounds: AdmissionBounds = {
 
 /** The target latency as a multiple of the baseline. */
 const targetFactor = 3;
-/** Maximum target latency, unless the baseline is higher. */
+/** Maximum target latency. For a high baseline, the maximum is `leastTargetFactor` times the baseline instead. */
 const targetMsCeiling = 250;
 const leastTargetFactor = 1.25;
-/** One window shrinks the limit by 30% at most, since its average may be a single pause. */
+/** The limit shrinks by at most 30% per window, because a single pause can inflate the window's average latency. */
 const shrinkMin = 0.7;
-/** Growth factors of the limit while latency is below half of the target (`far`), and above that (`near`). */
+/** Growth factors of the limit: `far` applies while latency is below half of the target, and `near` otherwise. */
 const growth = { far: 1.25, near: 1.1 };
-/** The baseline rises slowly, since a higher average may come from a single pause. */
+/** The weight of a sample that raises the baseline. It is small because a single pause can inflate a window's average latency. */
 const usualWeightUp = 0.1;
 
 export class AdmissionLimit {
@@ -85,7 +88,7 @@ export class AdmissionLimit {
     this.#learnUsual(averageMs, areFew);
     const { targetMs } = this;
     if (averageMs > targetMs) {
-      // A few requests do not slow each other down. Their latency is the baseline, so the limit stays.
+      // With few requests in flight, high latency is not caused by load, so the limit is left unchanged.
       if (!areFew) {
         this.#set(Math.min(this.#value, inFlightMax) * Math.max(shrinkMin, targetMs / averageMs));
       }

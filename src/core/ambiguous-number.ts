@@ -1,8 +1,8 @@
 /**
- * Numbers such as `2.000` and `1.500`, whose dot is a decimal point in some countries and separates thousands in others.
+ * Detects numbers such as `2.000` and `1.500`, whose dot is a decimal point in some countries and a thousands separator in others.
  *
- * Nobody writes `2.000` to mean 2 as a count, a number of milliseconds or a size, so such settings reject it. `1.500` is a plausible
- * fraction, so it is read as 1.5, with a warning.
+ * Such a number is rejected as a count, a number of milliseconds or a number of bytes, because nobody writes `2.000` to mean 2 of those
+ * units. Where a fraction is plausible, `1.500` is read as 1.5, with a warning.
  */
 
 export interface AmbiguousNumber {
@@ -12,7 +12,7 @@ export interface AmbiguousNumber {
   readonly grouped: number;
 }
 
-/** Both readings of the number that `text` begins with; undefined if it has only one. */
+/** Returns both interpretations of the number at the start of `text`, or undefined if the number is unambiguous. */
 export function ambiguousNumber(text: string): AmbiguousNumber | undefined {
   const [, digits] = /^\s*\+?([1-9]\d{0,2}\.\d{3})(?![\d.])/.exec(text) ?? [];
   if (digits === undefined) return undefined;
@@ -21,10 +21,13 @@ export function ambiguousNumber(text: string): AmbiguousNumber | undefined {
 
 /** The text that follows "must be" in the error message for an ambiguous number. */
 export function unambiguousForm({ decimal, grouped }: AmbiguousNumber): string {
-  return `unambiguous: the dot may separate thousands, so write ${grouped} or ${decimal}`;
+  return `unambiguous: the dot could be a thousands separator, so write ${grouped} or ${decimal}`;
 }
 
-/** A warning for a text that is read as a fraction; undefined if it can't be meant otherwise. */
+/**
+ * Returns a warning if `text` is read as a decimal fraction, but its dot could be a thousands separator. There is no warning if the value
+ * with a thousands separator would exceed `max`.
+ */
 export function fractionWarning(text: string, max = Number.POSITIVE_INFINITY): string | undefined {
   const number = ambiguousNumber(text);
   if (number === undefined || number.grouped > max) return undefined;

@@ -78,8 +78,8 @@ test('the command line wins over the file', async () => {
   assert.equal(settings.dataDirectory, '/srv/n1');
   assert.deepEqual(settings.durability, { mode: 'always' });
   assert.deepEqual(settings.warnings, [
-    '--engine: the log is now the only storage engine, and classic-level data is converted: ' +
-      'leave out "classic-level"',
+    '--engine: the log is now the only storage engine, and classic-level data is converted automatically: ' +
+      'remove this setting',
     'there are no users, so everybody who reaches :9001 may read, change and delete everything: ' +
       'add some with mini-dynamo user add',
   ]);
@@ -200,7 +200,7 @@ test('ports that would differ from worker to worker, or that do not exist, are r
   await assert.rejects(settingsFor({ workers: 2, peerListen: anywhere }), /--peer-listen needs a port/);
   await assert.rejects(
     settingsFor({ workers: 3, peerListen: { host: '127.0.0.1', port: 65_534 } }),
-    /has port 65534, but must have one up to 65533/,
+    /has port 65534, but the maximum is 65533/,
   );
   await assert.rejects(settingsFor({ peerListen: anywhere }), /a node alone has no peers/);
   await assert.rejects(settingsFor({ workers: 2, worker: 3 }), /--worker 3: n1 has only 2/);
