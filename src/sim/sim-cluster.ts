@@ -1,4 +1,4 @@
-/** Creates and runs N nodes of the real code under virtual time. */
+/** Creates and runs a cluster of nodes that execute the production code in virtual time. */
 
 import type { Member, NodeConfig, NodeId, SharedSettings } from '../core/config.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
@@ -14,8 +14,8 @@ import type { World } from './kernel/simulation.ts';
 import type { OtherRelease } from './other-release.ts';
 
 /**
- * The settings that all nodes share; each gets its own id. By default the cluster starts at the latest compatibility level (the version of
- * its formats and protocols).
+ * The configuration that all nodes share. By default the cluster starts at the latest compatibility level (the version of its formats and
+ * protocols).
  */
 export type SharedConfig = Omit<NodeConfig, 'id' | 'members'>;
 
@@ -24,23 +24,23 @@ export interface ClusterOptions {
   readonly config: SharedConfig;
   readonly openStore: OpenStore;
   readonly conditions?: LinkConditions;
-  /** The network of another cluster, for clusters that become regions of each other; a new network by default. */
+  /** An existing cluster's network, to connect the two clusters as regions. By default a new network is created. */
   readonly network?: SimNetwork;
   /**
-   * The cluster is founded at the compatibility level of an earlier release. Until `atMicros`, each start of a node picks that release or
-   * the current release. Absent if all nodes run the current release.
+   * Simulates a rolling upgrade. The cluster is created at the compatibility level of the earlier release `from`. Until `atMicros`, a node
+   * that starts runs either that release or the current release, at random. Absent if all nodes run the current release.
    */
   readonly upgrade?: { readonly from: OtherRelease; readonly atMicros: number } | undefined;
-  /** How far each node's wall clock is ahead at the start, and how many microseconds it gains each second. */
+  /** Each node's initial wall clock offset, and its drift in microseconds per second. Positive values mean that the clock is ahead. */
   readonly clockOffsetMs?: (id: NodeId) => number;
   readonly clockDriftPerMillion?: (id: NodeId) => number;
 }
 
-/** How often a condition is checked while waiting for it. */
+/** The default polling interval of `waitUntil`. */
 const pollMicros = 10_000;
 /**
- * On each start, the only remaining node of an earlier release is upgraded with a probability of one in this many. The compatibility level
- * may then rise, which ends the mixed-version phase early.
+ * When the last node on an earlier release restarts, it is upgraded with probability 1 / `lastUpgradeOneIn`. The probability is low because
+ * the compatibility level may then rise, which ends the mixed-version phase early.
  */
 const lastUpgradeOneIn = 8;
 
@@ -48,15 +48,15 @@ export class SimCluster {
   readonly network: SimNetwork;
   /** The machines of the current members. */
   nodes: readonly SimNode[] = [];
-  /** Nodes that did not start although nothing had crashed them, which violates a guarantee. */
+  /** Error messages of nodes that failed to start without an injected crash. Each is a guarantee violation. */
   readonly failedStarts: string[] = [];
-  /** The owners of all keys. */
+  /** The mapping from keys to their replicas. */
   placement: PlacementTable;
   readonly #world: World;
   #options: ClusterOptions;
-  /** All machines that were ever members, with their disks. */
+  /** The machines of all current and former members, with their disks. */
   readonly #machines = new Map<NodeId, SimNode>();
-  /** Whether some starts of nodes still pick an earlier release. */
+  /** Whether the mixed-version phase is in progress: a node that starts may run an earlier release. */
   #isMixed: boolean;
 
   constructor(world: World, options: ClusterOptions) {
@@ -94,8 +94,7 @@ export class SimCluster {
   }
 
   /**
-   * Gives all nodes another nodes file; all must be down meanwhile. A node that leaves keeps its disk and may
-   * return.
+   * Replaces the member list in every node's configuration. All nodes must be down. A removed node keeps its disk and may be added again.
    */
   changeMembers(
     members: readonly Member[],
@@ -110,7 +109,7 @@ export class SimCluster {
     this.#tellNetwork();
   }
 
-  /** Adds a machine that joined while the others run. It is not started. */
+  /** Adds a machine for a member that joined the running cluster. Does not start the node. */
   addJoined(member: Member, joined: ClusterRecord): SimNode {
     // The record may come from a member that runs another release, so it is serialized and parsed again.
     const node = this.#newMachine(member.id, this.#options.members, parseRecord(recordText(joined)));
@@ -119,7 +118,7 @@ export class SimCluster {
     return node;
   }
 
-  /** Takes out a machine whose node is no longer a member. */
+  /** Removes the machine of a node that is no longer a member. */
   forget(id: NodeId): void {
     this.nodes = this.nodes.filter((node) => node.id !== id);
     this.#tellNetwork();
@@ -156,8 +155,8 @@ export class SimCluster {
   }
 
   /**
-   * Waits until all nodes run this release and the compatibility level has risen; resolves to a message for each problem. `startJoined`
-   * must start members that have joined but have no machine yet, since the level cannot rise without them.
+   * Waits until all nodes run the current release and the compatibility level has risen. Resolves to a list of error messages, empty on
+   * success. `startJoined` must start members that have joined but have no machine yet, since the level cannot rise without them.
    */
   async whenUpgraded(withinMicros: number, startJoined?: () => void): Promise<readonly string[]> {
     if (this.#options.upgrade === undefined) return [];
@@ -168,11 +167,11 @@ export class SimCluster {
       return this.nodes.every(({ api }) => api?.members.record.level === latestLevel);
     };
     if (await this.waitUntil(haveRisen, withinMicros)) return [];
-    const levels = this.nodes.map(({ id, api }) => `${id} at ${api?.members.record.level}`);
+    const levels = this.nodes.map(({ id, api }) => `${id} at level ${api?.members.record.level}`);
     return [`the compatibility level did not rise: ${levels.join(', ')}`];
   }
 
-  /** Restarts the nodes that run an earlier release. */
+  /** Ends the mixed-version phase: restarts every node that runs an earlier release on the current release. */
   #endUpgrade(): void {
     this.#isMixed = false;
     for (const node of this.nodes.filter(({ isEarlier, isRunning }) => isEarlier && isRunning)) {
@@ -181,7 +180,7 @@ export class SimCluster {
     }
   }
 
-  /** Starts a node that is down, unless it is out of the cluster. A failure is added to `failedStarts`. */
+  /** Starts a node, unless it is already running or is no longer a member. A failure is added to `failedStarts`. */
   start(node: SimNode): void {
     if (node.isRunning || !this.nodes.includes(node)) return;
     node.start().catch((error: unknown) => {
@@ -189,22 +188,22 @@ export class SimCluster {
     });
   }
 
-  /** Whether every node serves and sees all others. */
+  /** Whether every node is serving and sees all its peers as up. */
   get isConnected(): boolean {
     return this.nodes.every(({ api }) => api?.peers().every(({ up }) => up) === true);
   }
 
-  /** Starts these nodes, or all, and waits until they serve. Returns false if they don't in time. */
+  /** Starts `nodes` (all by default) and waits until they are serving. Returns false on timeout. */
   async startAll(withinMicros: number, nodes?: readonly SimNode[]): Promise<boolean> {
     const allServe = (): boolean => {
-      // A node that was still stopping must be started again.
+      // Retry on every poll, because a node that was still stopping could not be started earlier.
       for (const node of nodes ?? this.nodes) this.start(node);
       return (nodes ?? this.nodes).every((node) => node.isServing);
     };
     return await this.waitUntil(allServe, withinMicros);
   }
 
-  /** All nodes lose power in the same instant. */
+  /** Cuts the power of all nodes simultaneously. */
   powerLoss(unsynced: CrashManner['unsynced']): void {
     for (const node of this.nodes) {
       if (node.isRunning) node.crash({ kind: 'powerLost', unsynced });
@@ -212,7 +211,7 @@ export class SimCluster {
     }
   }
 
-  /** Waits for a condition; resolves to false if it doesn't hold in time. A costly condition should be tried less often. */
+  /** Polls `condition` until it holds; resolves to false on timeout. Pass a larger `everyMicros` if the condition is expensive. */
   async waitUntil(
     condition: () => boolean,
     withinMicros: number,

@@ -1,8 +1,8 @@
 /**
  * One simulated machine: its disk and clock, which outlive the process, and the current incarnation (`Life`: one run of the process).
  *
- * An incarnation is the real node process (`replica/node-process.ts`) over simulated ports. A crash kills it between two events, or in the
- * middle of a disk operation or a send. The kind of crash determines which data the disk loses.
+ * An incarnation is the real node process (`replica/node-process.ts`) over a simulated disk, clock and network. A crash kills it between
+ * two events, or in the middle of a disk operation or a send. The kind of crash determines which data the disk loses.
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -32,18 +32,18 @@ import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import { presentProgramAt, type OtherRelease } from './other-release.ts';
 
-/** The parts that a store needs. */
+/** The dependencies needed to open a store. */
 interface StoreParts {
   readonly config: NodeConfig;
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: SimRandom;
   readonly observer: Observer;
-  /** Called after a failed fsync. The process must exit, because only a restart reads the disk again. */
+  /** Called after a failed fsync. The process must exit, because the state of the disk is unknown until a restart reads it again. */
   readonly onFailed: () => void;
   /** The release that the node runs; the current release by default. */
   readonly otherRelease?: OtherRelease | undefined;
-  /** Set if the cluster has caches. */
+  /** The state of the node's caches (key prefixes with a size limit and eviction); undefined if the cluster has none. */
   readonly caches?: StoreCaches | undefined;
 }
 
@@ -53,7 +53,7 @@ export type OpenStore = (parts: StoreParts) => Promise<Store>;
 type PickEarlier = (random: SimRandom) => OtherRelease | undefined;
 
 export interface CrashManner {
-  /** `killed` leaves the operating system running, with its unsynced data. */
+  /** With `killed`, only the process dies, so the operating system keeps its unsynced data. */
   readonly kind: 'killed' | 'powerLost';
   /** The effect of a power loss on unsynced writes. */
   readonly unsynced: Exclude<UnsyncedFate, 'keep'>;
@@ -75,12 +75,12 @@ export class SimNode {
   readonly disk: SimDisk;
   readonly hardware: SimClockHardware;
   latency: DiskLatency = ordinaryDisk;
-  /** Every power loss of this machine, whether or not the process ran. */
+  /** Every power loss of this machine, including those while the process was down. */
   readonly powerLosses: PowerLoss[] = [];
   readonly #world: World;
   readonly #network: SimNetwork;
   #config: NodeConfig;
-  /** The cluster record with which the node joined its cluster; undefined for founding members. */
+  /** The cluster record that the node received when it joined; undefined for the cluster's initial members. */
   readonly #joined: ClusterRecord | undefined;
   readonly #openStore: OpenStore;
   readonly #pickEarlier: PickEarlier;
@@ -137,7 +137,7 @@ export class SimNode {
     this.disk.beforeOperation = () => this.beforePortUse();
   }
 
-  /** The node's interface while it serves; undefined otherwise. */
+  /** The node's API while it is serving; undefined otherwise. */
   get api(): NodeApi | undefined {
     return this.#life?.process?.node;
   }
@@ -146,7 +146,7 @@ export class SimNode {
     return this.#life?.process?.node === undefined ? undefined : this.#life.store;
   }
 
-  /** Keeps the node's caches within their size; undefined if the cluster has none. */
+  /** The evictor that keeps the node's caches within their size limits; undefined if the cluster has no caches. */
   get caches(): CacheTrimmer | undefined {
     return this.#life?.process?.node === undefined ? undefined : this.#life.caches;
   }
@@ -162,7 +162,7 @@ export class SimNode {
     return life && loadOf({ ...life, node: life.process?.node, store: life.store }, this.disk);
   }
 
-  /** Whether the node takes requests and is not about to stop. */
+  /** Whether the node accepts requests and is not shutting down. */
   get isServing(): boolean {
     return this.#life?.process?.node !== undefined && !this.#life.isStopping;
   }
@@ -171,7 +171,7 @@ export class SimNode {
     return this.#life?.isStopping === true;
   }
 
-  /** Whether the latest incarnation of the node, running or not, is of an earlier release. */
+  /** Whether the node's latest incarnation, even if it has exited, was started with an earlier release. */
   get isEarlier(): boolean {
     return this.#isEarlier;
   }
@@ -185,7 +185,7 @@ export class SimNode {
     this.#config = config;
   }
 
-  /** Starts the process. Resolves once it serves, rejects if it can't, and never settles if it crashes during startup. */
+  /** Starts the process. Resolves once it is serving and rejects if startup fails. Never settles if the process crashes during startup. */
   async start(): Promise<void> {
     if (this.#life !== undefined) throw new StoreError('INTERNAL', `${this.id} is already running`);
     const world = this.#world;
@@ -199,13 +199,16 @@ export class SimNode {
       scope,
     });
     const earlier = this.#pickEarlier(random.fork('release'));
-    // An earlier release refuses the disk of a cluster whose compatibility level has risen.
+    // An earlier release cannot start once the compatibility level on disk is higher than it supports.
     const isEarlier = earlier !== undefined && earlier.level >= this.#levelOnDisk;
     const release = isEarlier ? earlier : presentProgramAt(latestLevel);
     const life: Life = { scope, clock, release, servingSinceMicros: undefined, isStopping: false };
     this.#isEarlier = isEarlier;
     this.#life = life;
-    this.#tell('starts', isEarlier ? `starts an earlier release, of level ${release.level}` : 'starts');
+    this.#tell(
+      'starts',
+      isEarlier ? `starts an earlier release (compatibility level ${release.level})` : 'starts',
+    );
     if (isEarlier) {
       world.sometimes.count('starts.earlier-release');
       world.sometimes.count(`starts.level-${release.level}`);
@@ -222,13 +225,13 @@ export class SimNode {
     }
   }
 
-  /** The cluster's compatibility level according to this disk: it equals the format version of the cluster file. */
+  /** The cluster's compatibility level as stored on this disk, which is the format version of the cluster file. */
   get #levelOnDisk(): number {
     const head = new TextDecoder().decode(this.disk.readNow(clusterFilePath)?.subarray(0, 32));
     return Number(/^\{"format":(\d+),/.exec(head)?.[1] ?? firstLevel);
   }
 
-  /** The parts of this machine that a process uses. */
+  /** Builds the simulated environment (disk, clock, network and store) for one incarnation. */
   #machineOf(life: Life, random: SimRandom): Machine {
     const config = this.#config;
     const { clock, scope, release } = life;
@@ -285,7 +288,7 @@ export class SimNode {
       }),
       onFatal: (reason) => {
         this.#world.sometimes.count('exit.by-itself');
-        this.#tell('ends', `ends: ${reason}`);
+        this.#tell('ends', `exits: ${reason}`);
         this.#world.scheduler.after(1, () => {
           if (this.#life === life) this.#exitNow();
         });
@@ -293,10 +296,10 @@ export class SimNode {
     };
   }
 
-  /** Stops the process cleanly. Rejects if that fails, but the process has exited in any case. */
+  /** Shuts the process down cleanly. Rejects if the shutdown fails; the process exits either way. */
   async stop(): Promise<void> {
     const life = this.#life;
-    if (life?.process?.node === undefined) throw new StoreError('INTERNAL', `${this.id} does not serve`);
+    if (life?.process?.node === undefined) throw new StoreError('INTERNAL', `${this.id} is not serving`);
     this.#tell('stops', 'stops');
     life.isStopping = true;
     try {
@@ -330,24 +333,24 @@ export class SimNode {
     this.powerLosses.push(powerLossAt(micros, this, this.#life?.servingSinceMicros));
   }
 
-  /** Cuts the power of a machine without a process, so unsynced data is lost. */
+  /** Cuts the power while the process is down. Unsynced data from an earlier incarnation may be lost. */
   losePowerWhileDown(unsynced: CrashManner['unsynced']): void {
     if (this.#life !== undefined) return;
     this.#notePowerLoss();
     this.disk.crash({ unsynced });
   }
 
-  /** The data that would survive a power loss now. */
+  /** Returns the data that would survive a power loss now. */
   snapshotDisk(): DiskSnapshot {
     return this.disk.snapshot();
   }
 
-  /** Replaces the disk by an empty one. A running process loses its power. */
+  /** Replaces the disk with an empty disk. If the node is running, it loses power first. */
   replaceDisk(): void {
     this.#replaceDisk('disk.replaced', 'gets an empty disk');
   }
 
-  /** Rolls the disk back to an earlier content, as from a backup. A running process loses its power. */
+  /** Restores the disk from an earlier snapshot, as from a backup. If the node is running, it loses power first. */
   rollBackDisk(snapshot: DiskSnapshot): void {
     this.#replaceDisk('disk.rolled-back', 'has its disk rolled back', snapshot);
   }
@@ -368,7 +371,7 @@ export class SimNode {
     this.#crashCountdown = undefined;
   }
 
-  /** The process exits, as `serve` does after a failed fsync. */
+  /** Exits the process after a failed fsync, as `mini-dynamo serve` does. */
   #exit(life: Life): void {
     this.#world.sometimes.count('exit.sync-failed');
     this.#world.scheduler.after(1, () => {
@@ -376,7 +379,7 @@ export class SimNode {
     });
   }
 
-  /** Called before every disk operation and send of this node, where an armed crash may happen. */
+  /** Called before every disk operation and send of this node. Counts down to the armed crash, if any, and triggers it. */
   beforePortUse(): void {
     const armed = this.#crashCountdown;
     if (armed === undefined || this.#life === undefined || --armed.operations > 0) return;

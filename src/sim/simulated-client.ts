@@ -1,8 +1,8 @@
 /**
- * A client of a simulated cluster, for tests of applications. It acts like an application that uses HTTP.
+ * A client of a simulated cluster, for application tests. It behaves like a client of the HTTP API.
  *
- * It reaches every node that runs, even during partitions, which exist only between nodes. It never retries,
- * because the code under test must decide that.
+ * It can reach every running node, because network partitions only separate nodes from each other. It never retries, because that decision
+ * belongs to the code under test.
  */
 
 import { formatDot, parseDot, type Dot } from '../core/record/dot.ts';
@@ -13,32 +13,34 @@ import type { WaitingClient } from '../replica/requests/admission-gate.ts';
 import type { SimClient } from './clients/sim-client.ts';
 import type { SimNode } from './sim-node.ts';
 
-/** Options for one request: a quorum other than the cluster's, and the `context` of an earlier reply. */
+/** Per-request options: overrides of the cluster's quorum sizes and timeout, and the `context` of an earlier reply. */
 export interface SimulatedRequest {
   readonly r?: number;
   readonly w?: number;
   readonly timeoutMs?: number;
-  /** The `context` of an earlier read or write of the same key. This write then wins over that version even if clocks are wrong. */
+  /** The `context` of an earlier read or write of the same key. The new write supersedes that version regardless of clock skew. */
   readonly context?: string | undefined;
 }
 
 export interface SimulatedWrite {
   /**
    * - `stored`: durable on W nodes.
-   * - `unknown`: some nodes may have it.
-   * - `refused`: applied nowhere.
-   * - `lost`: the node died or took too long, so the outcome is unknown.
-   * - `not-sent`: the node did not run.
+   * - `unknown`: the write may have been applied on some nodes.
+   * - `refused`: not applied on any node.
+   * - `lost`: the node crashed or the request timed out, so the outcome is unknown.
+   * - `not-sent`: the node was not running.
    */
   readonly kind: 'stored' | 'unknown' | 'refused' | 'lost' | 'not-sent';
-  /** The reason, such as `QUORUM_NOT_MET`; undefined if stored. */
+  /** The error code, such as `QUORUM_NOT_MET`; undefined if the write was stored. */
   readonly code: string | undefined;
-  /** Names the written version, if it is known. */
+  /** The id of the written version, if known. Pass it as the `context` of a later request. */
   readonly context: string | undefined;
 }
 
 export interface SimulatedRead {
-  /** `missing` is based on R replies. After `unavailable`, `lost` and `not-sent` the value is unknown. */
+  /**
+   * `missing` means that a read quorum found no value. With `unavailable`, `lost` or `not-sent`, the read failed and the value is unknown.
+   */
   readonly kind: 'found' | 'missing' | 'unavailable' | 'lost' | 'not-sent';
   readonly code: string | undefined;
   readonly context: string | undefined;
@@ -54,7 +56,7 @@ export class SimulatedClient {
   readonly #client: SimClient;
   readonly #nodeFor: () => SimNode;
 
-  /** `nodeFor` chooses the node of each request. */
+  /** `nodeFor` chooses the node to which each request is sent. */
   constructor(client: SimClient, nodeFor: () => SimNode) {
     this.#client = client;
     this.#nodeFor = nodeFor;
@@ -66,7 +68,7 @@ export class SimulatedClient {
     value: string | Uint8Array,
     options: SimulatedRequest = {},
   ): Promise<SimulatedWrite> {
-    // Copied, because the caller may reuse its bytes.
+    // Copy the bytes, because the caller may reuse its buffer.
     const bytes = typeof value === 'string' ? encoder.encode(value) : value.slice();
     const request = { ...requestOf(key, options), value: bytes };
     return await this.#write((api, client) => api.put({ ...request, client }));

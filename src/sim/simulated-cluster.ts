@@ -1,7 +1,7 @@
 /**
- * A simulated cluster for the tests of an application: clients, and ways to cause faults.
+ * A simulated cluster for application tests. It provides clients and fault injection.
  *
- * No fault happens unless the test causes it. Times are in virtual milliseconds.
+ * No fault occurs unless the test injects it. Times are in virtual milliseconds.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -13,7 +13,7 @@ import type { SimRandom } from './kernel/sim-random.ts';
 import { SimulatedClient } from './simulated-client.ts';
 import type { World } from './kernel/simulation.ts';
 
-/** Maximum startup time. A restarted node may have to wait a second for its wall clock to pass the timestamps that it may have issued. */
+/** Startup timeout. A restarted node may wait a second, until its wall clock is past any timestamp issued before the restart. */
 const startWithinMicros = 30_000_000;
 const healthyMicros = 30_000_000;
 
@@ -40,23 +40,23 @@ export class SimulatedCluster {
     return this.#world.scheduler.nowMicros / 1000;
   }
 
-  /** A number in [0, 1) drawn from the seed, in place of `Math.random`. */
+  /** Returns a number in [0, 1) derived from the seed. Use it instead of `Math.random`. */
   random(): number {
     return this.#random.next() / 2 ** 32;
   }
 
-  /** Resolves after this much virtual time. */
+  /** Resolves after `durationMs` of virtual time. */
   sleep(durationMs: number): Promise<void> {
     return this.#world.sleep(durationMs * 1000);
   }
 
-  /** Returns a client of one node, or a client that picks a random running node for each request. */
+  /** Returns a client that sends its requests to `node`. If `node` is omitted, each request goes to a random running node. */
   client(node?: string): SimulatedClient {
     const only = node === undefined ? undefined : this.#nodeNamed(node);
     return new SimulatedClient(this.#client, () => only ?? this.#anyThatRuns());
   }
 
-  /** The nodes that hold a key, in the order of preference. */
+  /** Returns the replicas of a key, in preference-list order. */
   ownersOf(key: string): readonly string[] {
     const api = this.#cluster.nodes.find((node) => node.api !== undefined)?.api;
     if (api === undefined)
@@ -73,13 +73,13 @@ export class SimulatedCluster {
     this.#nodeNamed(node).crash({ kind: 'killed', unsynced: 'lose' });
   }
 
-  /** Cuts the power of one node, or of all at once. Unsynced data is lost. */
+  /** Cuts the power of `node`, or of all nodes simultaneously if it is omitted. Unsynced data is lost. */
   losePower(node?: string): void {
     if (node === undefined) this.#cluster.powerLoss('lose');
     else this.#nodeNamed(node).crash({ kind: 'powerLost', unsynced: 'lose' });
   }
 
-  /** Starts one node that is down, or all of them; resolves once they serve. */
+  /** Starts `node`, or every node that is down if it is omitted. Resolves once they are serving. */
   async restart(node?: string): Promise<void> {
     const nodes = node === undefined ? this.#cluster.nodes : [this.#nodeNamed(node)];
     if (await this.#cluster.startAll(startWithinMicros, nodes)) return;
@@ -100,10 +100,7 @@ export class SimulatedCluster {
     if (scope?.isPaused === true) scope.resume();
   }
 
-  /**
-   * Cuts all links between two groups of nodes. By default the second group has all other nodes. Clients
-   * still reach all nodes.
-   */
+  /** Cuts all links between two groups of nodes. `right` defaults to all nodes not in `left`. Clients can still reach all nodes. */
   partition(left: readonly string[], right?: readonly string[]): void {
     const idsOf = (names: readonly string[]): NodeId[] => names.map((name) => this.#nodeNamed(name).id);
     const others = this.nodes.filter((name) => !left.includes(name));
@@ -115,21 +112,21 @@ export class SimulatedCluster {
     this.#cluster.network.heal();
   }
 
-  /** Waits until every node runs, sees all others, and keeps no hint. After that the replicas are in sync. */
+  /** Waits until every node is running, is connected to all its peers and has no undelivered hints. The replicas are then in sync. */
   async untilHealthy(): Promise<void> {
     const isHealthy = (): boolean =>
       this.#cluster.isConnected && this.#cluster.nodes.every(({ store }) => store?.hints().length === 0);
     if (await this.#cluster.waitUntil(isHealthy, healthyMicros)) return;
     throw new StoreError(
       'NOT_READY',
-      'the cluster did not become healthy: check for a node that is down, paused or cut off',
+      'the cluster did not become healthy: check for a node that is down, paused or partitioned',
     );
   }
 
   #nodeNamed(name: string): SimNode {
     const node = this.#cluster.nodes.find(({ id }) => id === name);
     if (node !== undefined) return node;
-    throw new StoreError('UNKNOWN_NODE', `there is no node ${name}; there are ${this.nodes.join(', ')}`);
+    throw new StoreError('UNKNOWN_NODE', `there is no node ${name}; the nodes are ${this.nodes.join(', ')}`);
   }
 
   #anyThatRuns(): SimNode {

@@ -141,7 +141,7 @@ describe('simulate for applications', () => {
       );
     }
     const stray = simulate(1, {}, (cluster) => Promise.resolve(cluster.crash('n9')));
-    await assert.rejects(stray, /there is no node n9; there are n1, n2, n3/);
+    await assert.rejects(stray, /there is no node n9; the nodes are n1, n2, n3/);
     const impatient = simulate(1, {}, () => new Promise<void>((resolve) => setTimeout(resolve, 1)));
     await assert.rejects(impatient, /setTimeout was called inside a simulation: .* sleep, nowMs/);
   });

@@ -1,5 +1,5 @@
 /**
- * `mini-dynamo/simulation`: test your own code against a cluster that loses nodes.
+ * `mini-dynamo/simulation`: test your own code against a simulated cluster with injected faults.
  *
  *   import { simulate } from 'mini-dynamo/simulation';
  *
@@ -10,10 +10,10 @@
  *     return (await client.get('cart')).text;
  *   });
  *
- * The nodes are the store's own code over simulated clocks, networks and disks. Time is virtual: an hour passes in the time its events
- * take. The whole run is one synchronous call, so a seed determines the history, and rerunning a seed reproduces its failure. For the same
- * reason the story (your test function) may only wait for promises of the cluster: timers, real I/O, `Date.now` and `Math.random` throw
- * inside (use `cluster.sleep`, `nowMs` and `random`).
+ * The nodes run the production code on simulated clocks, networks and disks. Time is virtual: a simulated hour takes only as long as
+ * processing its events. The whole run is one synchronous call, so a seed determines the history, and rerunning a seed reproduces its
+ * failure. For the same reason the story (your test function) may await only promises that the cluster returns. Timers, real I/O,
+ * `Date.now` and `Math.random` throw inside it (use `cluster.sleep`, `nowMs` and `random`).
  */
 
 import { defaultTiming, type Timing } from '../core/config.ts';
@@ -30,7 +30,7 @@ import { TraceLog } from './kernel/trace-log.ts';
 export type { SimulatedClient, SimulatedRead, SimulatedWrite } from './simulated-client.ts';
 export type { SimulatedCluster } from './simulated-cluster.ts';
 
-/** The cluster of a simulation. Missing settings have the defaults of `nodes.json`. */
+/** The configuration of the simulated cluster. Omitted settings have the same defaults as in `nodes.json`. */
 export interface SimulationOptions {
   /** Number of nodes, named `n1`, `n2`, …; 3 by default, at most 9. */
   readonly nodes?: number;
@@ -38,11 +38,11 @@ export interface SimulationOptions {
   readonly n?: number;
   /** Replicas that must answer a read; a majority of `n` by default. */
   readonly r?: number;
-  /** Replicas that must have a write durable; a majority of `n` by default. */
+  /** Replicas that must durably store a write; a majority of `n` by default. */
   readonly w?: number;
   /** With `strict`, hints on fallback nodes do not count toward W; `sloppy` by default. */
   readonly quorumMode?: 'sloppy' | 'strict';
-  /** Whole milliseconds, up to a day. */
+  /** Overrides of the nodes' timeouts and intervals, in whole milliseconds, each at most one day. */
   readonly timing?: Partial<Timing>;
   /** Receives a JSON line for each event (kernel/trace-log.ts). */
   readonly onTrace?: (line: string) => void;
@@ -52,20 +52,20 @@ export interface SimulationOptions {
 export interface SimulationOutcome<Result> {
   readonly result: Result;
   readonly seed: number;
-  /** Equal for every run with the same seed, story and release of the store. */
+  /** A hash of all events in the run. It is the same for every run with the same seed, test function and mini-dynamo release. */
   readonly traceHash: string;
   readonly virtualMs: number;
 }
 
 const nodesMax = 9;
 const dayMs = 86_400_000;
-/** Maximum startup time. A restarted node may have to wait a second for its wall clock to pass the timestamps that it may have issued. */
+/** Startup timeout. A restarted node may wait a second, until its wall clock is past any timestamp issued before the restart. */
 const startWithinMicros = 30_000_000;
 const connectWithinMicros = 30_000_000;
 
 /**
- * Runs a story on a cluster that is up and connected. Resolves with the story's result, or rejects with its error and the seed in
- * the message. If the story waits for something that never happens, it rejects with a `StoreError`.
+ * Starts a cluster, waits until its nodes are connected, and runs `story`, the test function. Resolves with the function's result. If the
+ * function throws, rejects with that error and appends the seed to its message. If the function waits forever, rejects with a `StoreError`.
  */
 export async function simulate<Result>(
   seed: number,
@@ -116,7 +116,7 @@ function settingsOf(options: SimulationOptions): Settings {
   // An invalid duration would keep virtual time from advancing.
   for (const [name, ms] of Object.entries(options.timing ?? {})) {
     if (!Object.hasOwn(defaultTiming, name))
-      throw new StoreError('CONFIG_INVALID', `there is no timing.${name}`);
+      throw new StoreError('CONFIG_INVALID', `unknown option timing.${name}`);
     check(`timing.${name}`, ms, dayMs);
   }
   return { nodes, quorum: { n, r, w }, quorumMode, timing: { ...defaultTiming, ...options.timing } };

@@ -1,7 +1,7 @@
 /**
- * Counts how often rare paths are taken, since a path that is never taken is never tested.
+ * Counts how often rare code paths are taken, since a path that is never taken is never tested.
  *
- * If the faults are too tame, a count stays at zero over a whole run of seeds.
+ * A count that stays at zero across all seeds shows that the injected faults are too mild.
  */
 
 export class Sometimes {
@@ -20,7 +20,7 @@ export class Sometimes {
     for (const [name, count] of other.#counts) this.count(name, count);
   }
 
-  /** Sorted by name. */
+  /** Returns all counts, sorted by name. */
   entries(): [name: string, count: number][] {
     return [...this.#counts].sort(([left], [right]) => (left < right ? -1 : 1));
   }

@@ -1,4 +1,4 @@
-/** Replaces some methods of a store, and keeps all others. */
+/** Wraps a store so that some of its methods are overridden and all others are delegated. */
 
 import type { Store } from '../storage/store.ts';
 

@@ -2,7 +2,7 @@
  * Checks that an acknowledged write is readable again once its replicas are available, despite all faults in between.
  *
  * After the last fault and a quiet phase, every key is read. The result must be the acknowledged write with the highest dot (version id),
- * or a later version. So a deleted key must also stay deleted. Writes that a power loss may destroy at this durability level
+ * or a later version. So a deleted key must also stay deleted. Writes that the configured durability level allows a power loss to destroy
  * (`losses-stay-within-the-level.ts`) are exempt.
  */
 
@@ -19,7 +19,7 @@ import { byKey, type Violation } from './broken-promise.ts';
 
 const guarantee = 'acknowledged-writes-survive';
 
-/** `finalReads` began after every write of `history` had finished and every node was up. */
+/** All `finalReads` must have started after every write in `history` had finished and every node was up. */
 export function acknowledgedWritesSurvive(evidence: {
   readonly history: readonly Operation[];
   readonly finalReads: readonly ReadOperation[];
@@ -37,7 +37,7 @@ export function acknowledgedWritesSurvive(evidence: {
     const answer = seen === undefined ? (read.end?.outcome.kind ?? 'nothing') : formatDot(seen);
     const message =
       `#${write.operation.id} (${write.operation.kind} ${formatDot(write.dot)}) was acknowledged, ` +
-      `and the final read #${read.id} at ${read.node} answered ${answer}`;
+      `but the final read #${read.id} at ${read.node} returned ${answer}`;
     broken.push({ guarantee, key: read.key, message });
   }
   return broken;

@@ -9,7 +9,7 @@ export interface Violation {
   readonly message: string;
 }
 
-/** Operations by key, in the order of their start. */
+/** Groups operations by key, preserving their order. */
 export function byKey<Each extends Pick<Operation, 'key'>>(operations: readonly Each[]): Map<string, Each[]> {
   return grouped(operations, ({ key }) => key);
 }

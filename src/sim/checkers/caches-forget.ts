@@ -1,12 +1,15 @@
-/** Checks the guarantees of caches: evicted keys do not come back, an idle cache stays within its size, and keys in use are not evicted. */
+/**
+ * Checks the guarantees of caches: evicted keys do not reappear, an idle cache stays within its size limit, and keys in use are not
+ * evicted.
+ */
 
 import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation } from '../clients/history.ts';
 import type { Violation } from './broken-promise.ts';
 
 /**
- * A cache's eviction cutoff (versions up to that timestamp count as evicted), and the time from which every read quorum included a node
- * that knew the cutoff.
+ * A cache's eviction cutoff: versions with timestamps up to `cutMs` count as evicted. From time `micros` on, every read quorum included a
+ * node that knew this cutoff.
  */
 export interface AgreedCut {
   readonly micros: number;
@@ -15,7 +18,7 @@ export interface AgreedCut {
 
 export function whatHasGoneStaysAway(evidence: {
   readonly history: readonly Operation[];
-  /** In the order of time. */
+  /** The eviction cutoffs, in chronological order. */
   readonly cuts: readonly AgreedCut[];
   readonly isCached: (key: string) => boolean;
 }): Violation[] {
@@ -25,19 +28,19 @@ export function whatHasGoneStaysAway(evidence: {
     const { dot } = outcome.version;
     const cut = evidence.cuts.findLast(({ micros }) => micros < read.startMicros);
     if (cut === undefined || dot.wallMs > cut.cutMs) return [];
-    const message = `read #${read.id} at ${read.node} showed ${formatDot(dot)}, but all versions up to ${cut.cutMs} had been evicted`;
+    const message = `read #${read.id} at ${read.node} returned ${formatDot(dot)}, but all versions up to ${cut.cutMs} had been evicted`;
     return [{ guarantee: 'what-has-gone-stays-away', key: read.key, message }];
   });
 }
 
 export function cachesKeepTheirSize(evidence: {
   readonly bytesMax: number;
-  /** The bytes of the cache at the end of the run, with each partition counted once. */
+  /** The size of the cache at the end of the run, counting one replica of each partition. */
   readonly bytes: number;
 }): Violation[] {
   const { bytes, bytesMax } = evidence;
   if (bytes <= bytesMax * 1.1) return [];
-  const message = `${bytes} bytes are left in a cache of ${bytesMax}`;
+  const message = `the cache still holds ${bytes} bytes, but its limit is ${bytesMax} bytes`;
   return [{ guarantee: 'caches-keep-their-size', key: undefined, message }];
 }
 

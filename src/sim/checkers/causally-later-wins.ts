@@ -11,7 +11,7 @@ export function causallyLaterWins(evidence: { readonly history: readonly Operati
     if (!isWrite(write) || dot === undefined || write.context === undefined) continue;
     if (compareDots(dot, write.context) > 0) continue;
     const message =
-      `#${write.id} followed ${formatDot(write.context)} but got the timestamp ${formatDot(dot)} by ${write.node}, ` +
+      `#${write.id} had the causal context ${formatDot(write.context)}, but ${write.node} gave it the timestamp ${formatDot(dot)}, ` +
       'which is not later';
     broken.push({ guarantee: 'causally-later-wins', key: write.key, message });
   }

@@ -3,11 +3,11 @@
  * the previous update. So no update is lost or applied twice.
  *
  * Every update appends its id to the list under its key, or starts a new list, so each list shows its own history. The checker verifies two
- * rules. First, when versions are sorted by dot (version id), each list extends the previous list. Second, no reply returns a version older
- * than one that was returned before its request began. Both rules take linear time to check, and together they give an order that explains
+ * rules. First, when versions are sorted by dot (version id), each list extends the previous list. Second, once a version has been
+ * returned, no later request returns an older version. Both rules take linear time to check, and together they give an order that explains
  * every reply.
  *
- * A client that retries may only learn that its update was already applied. Later lists must contain that update.
+ * The reply to a retry may confirm that the update was already applied without returning the list. Later lists must contain that update.
  */
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
@@ -16,15 +16,12 @@ import { byKey, type Violation } from './broken-promise.ts';
 export interface ListOperation {
   readonly id: number;
   readonly key: string;
-  /**
-   * `append` adds to an existing list, `begin` needs a key without a value, and `replace` begins a new list
-   * in any case.
-   */
+  /** `append` adds to an existing list. `begin` starts a list if the key has no value. `replace` starts a new list unconditionally. */
   readonly kind: 'append' | 'begin' | 'replace' | 'delete' | 'read';
   readonly startMicros: number;
-  /** Undefined for an operation that may take effect later, or never. */
+  /** When the reply arrived. Undefined if the outcome is unknown: the operation may take effect later, or never. */
   endMicros?: number;
-  /** True if it certainly had no effect. */
+  /** True if the operation definitely had no effect. */
   isRefused?: boolean;
   /** The version and the list after the operation, from its reply. Undefined if the reply only confirmed the update. */
   shown?: { readonly dot: Dot; readonly list: readonly number[] };
@@ -48,7 +45,7 @@ function toldOf(operations: readonly ListOperation[]): Told[] {
   return operations.filter((operation): operation is Told => operation.shown !== undefined);
 }
 
-/** Finds versions that don't extend the previous version, although no operation can have begun a new list in between. */
+/** Finds versions whose list does not extend the previous version's list, although no operation can have started a new list in between. */
 function forks(operations: readonly ListOperation[]): string[] {
   const told = toldOf(operations).toSorted((left, right) => compareDots(left.shown.dot, right.shown.dot));
   const beginners = new Map(operations.map((operation) => [operation.id, operation]));
@@ -59,11 +56,11 @@ function forks(operations: readonly ListOperation[]): string[] {
     const earlier = before?.shown.list ?? [];
     const isExtended = earlier.every((id, index) => list[index] === id);
     const first = beginners.get(list[0] ?? -1);
-    // A new list is legitimate: it is empty, or starts with an operation that replaced the value or found the key deleted.
+    // A list need not extend the previous list if it is new: either empty, or started by an operation that is not in the previous list.
     const isNew = list.length === 0 || (first !== undefined && !earlier.includes(first.id));
     if (!isExtended && !isNew) {
       messages.push(
-        `#${operation.id} returned [${list.join(' ')}] at ${formatDot(dot)}, and before there was [${earlier.join(' ')}] ` +
+        `#${operation.id} returned [${list.join(' ')}] at ${formatDot(dot)}, which does not extend the previous list [${earlier.join(' ')}] ` +
           `(#${before?.id} at ${before === undefined ? '' : formatDot(before.shown.dot)})`,
       );
     }
@@ -72,7 +69,7 @@ function forks(operations: readonly ListOperation[]): string[] {
   return messages;
 }
 
-/** Finds stale replies: their version is older than one that had been returned before their request began. */
+/** Finds stale replies: a request returned an older version than another request that had finished before it started. */
 function goesBack(operations: readonly ListOperation[]): string[] {
   const told = toldOf(operations);
   const byStart = told.toSorted((left, right) => left.startMicros - right.startMicros);
@@ -98,8 +95,8 @@ function goesBack(operations: readonly ListOperation[]): string[] {
 }
 
 /**
- * Finds confirmed updates that are missing from a list that existed before and after them. A deleted or replaced list never comes back, so
- * these updates cannot have applied to another list in between.
+ * Finds confirmed updates that are missing from a list that existed both before and after the update. A deleted or replaced list never
+ * reappears, so such an update cannot have been applied to another list in between.
  */
 function lost(operations: readonly ListOperation[]): string[] {
   const told = toldOf(operations);
@@ -122,7 +119,7 @@ function lost(operations: readonly ListOperation[]): string[] {
   });
 }
 
-/** Finds updates that appear in a list twice, or although they were refused, or before they were requested. */
+/** Finds updates that appear in a list twice, appear although they were refused, or appear before they were requested. */
 function impossible(operations: readonly ListOperation[]): string[] {
   const byId = new Map(operations.map((operation) => [operation.id, operation]));
   return toldOf(operations).flatMap(({ id, endMicros, shown: { list } }) => {
@@ -132,6 +129,8 @@ function impossible(operations: readonly ListOperation[]): string[] {
       const change = byId.get(listed);
       return change === undefined || change.isRefused === true || change.startMicros > endMicros;
     });
-    return wrong === undefined ? [] : [`#${id} returned #${wrong}, which had no effect`];
+    return wrong === undefined
+      ? []
+      : [`#${id} returned a list with #${wrong}, which cannot have taken effect`];
   });
 }

@@ -188,9 +188,9 @@ describe('the quiet phase', () => {
       }).map(({ key, message }) => `${key}: ${message}`);
     assert.deepEqual(found(n1, n2), []);
     assert.deepEqual(found(), []);
-    assert.deepEqual(found(n1), ['k: its owners are n1, n2; missing on: n2; extra copies on: nobody']);
+    assert.deepEqual(found(n1), ['k: the replicas are n1, n2; missing on: n2; extra copies on: none']);
     assert.deepEqual(found(n1, n3, n2), [
-      'k: its owners are n1, n2; missing on: nobody; extra copies on: n3',
+      'k: the replicas are n1, n2; missing on: none; extra copies on: n3',
     ]);
   });
 

@@ -26,14 +26,14 @@ export function clocksNeverRunBack(evidence: { readonly history: readonly Operat
         broken.push({
           guarantee,
           key: operation.key,
-          message: `#${twin.id} and #${operation.id} share ${name}`,
+          message: `#${twin.id} and #${operation.id} have the same version id ${name}`,
         });
       }
       byDot.set(name, operation);
       // Overlapping writes may get their timestamps in either order, so only finished writes constrain the next write.
       const before = floor.before(operation.startMicros);
       if (before === undefined || compareTimes(dot, before.dot) > 0) continue;
-      const message = `${actor} gave #${operation.id} the timestamp ${name}, after #${before.operation.id} ${formatDot(before.dot)}`;
+      const message = `${actor} gave #${operation.id} the timestamp ${name}, although it had already given #${before.operation.id} the timestamp ${formatDot(before.dot)}`;
       broken.push({ guarantee, key: operation.key, message });
     }
   }

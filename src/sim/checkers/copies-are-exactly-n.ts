@@ -3,7 +3,7 @@
 import type { NodeId } from '../../core/config.ts';
 import { byKey, type Violation } from './broken-promise.ts';
 
-/** The keys of a node's own records, without hints. */
+/** The keys that a node stores as a replica, excluding hints. */
 export interface KeysOfNode {
   readonly node: NodeId;
   readonly keys: readonly string[];
@@ -20,12 +20,12 @@ export function copiesAreExactlyN(evidence: {
     const missing = owners.filter((owner) => !nodes.includes(owner));
     const strangers = nodes.filter((node) => !owners.includes(node));
     if (missing.length === 0 && strangers.length === 0) return [];
-    const text = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'nobody' : ids.join(', '));
+    const text = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'none' : ids.join(', '));
     return [
       {
         guarantee: 'copies-are-exactly-n',
         key,
-        message: `its owners are ${text(owners)}; missing on: ${text(missing)}; extra copies on: ${text(strangers)}`,
+        message: `the replicas are ${text(owners)}; missing on: ${text(missing)}; extra copies on: ${text(strangers)}`,
       },
     ];
   });

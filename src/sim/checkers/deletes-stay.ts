@@ -1,6 +1,6 @@
 /**
- * Checks that a deleted key does not come back. After a delete was acknowledged, or a read found the value expired, no later read returns
- * an older value. This holds long after the tombstone was purged, and also if an old node comes back.
+ * Checks that a deleted key is not resurrected. After a delete was acknowledged, or a read found the value expired, no later read returns
+ * an older value. This holds long after the tombstone was purged, and also if a node with stale data rejoins.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
@@ -12,7 +12,7 @@ import { VersionFloor } from './version-floor.ts';
 const guarantee = 'deletes-stay';
 
 export function deletesStay(evidence: {
-  /** Operations of clients whose quorums always intersect. */
+  /** The operations of clients whose read and write quorums always intersect. */
   readonly history: readonly Operation[];
   /** Whether any two read quorums share a replica. If so, a delete that a read has observed also constrains later reads. */
   readonly readQuorumsMeet: boolean;
@@ -31,8 +31,8 @@ export function deletesStay(evidence: {
       if (floor === undefined || !showsDelete(floor.operation)) continue;
       if (compareDots(outcome.version.dot, floor.dot) >= 0) continue;
       const message =
-        `#${floor.operation.id} (${floor.operation.kind}) had shown the key as deleted or expiring at ${formatDot(floor.dot)}, and ` +
-        `the later read #${read.id} at ${read.node} answered ${formatDot(outcome.version.dot)}`;
+        `#${floor.operation.id} (${floor.operation.kind}) had shown the key as deleted or expiring at ${formatDot(floor.dot)}, but ` +
+        `the later read #${read.id} at ${read.node} returned ${formatDot(outcome.version.dot)}`;
       broken.push({ guarantee, key, message });
     }
   }

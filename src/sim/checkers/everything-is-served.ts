@@ -1,4 +1,4 @@
-/** Checks liveness: after the last fault every node starts, and answers every request within a bound. */
+/** Checks liveness: after the last fault, every node starts and answers every request within a time limit. */
 
 import type { Operation } from '../clients/history.ts';
 import type { Violation } from './broken-promise.ts';
@@ -6,10 +6,10 @@ import type { Violation } from './broken-promise.ts';
 const guarantee = 'everything-is-served';
 
 export function everythingIsServed(evidence: {
-  /** The reasons why nodes did not start, or were not ready in time. */
+  /** Error messages for nodes that failed to start or were not ready in time. */
   readonly troubles: readonly string[];
   readonly finalOperations: readonly Operation[];
-  /** Maximum response time, if known. No faults are active at that time. */
+  /** The time limit for each of `finalOperations`, which run without faults; unlimited by default. */
   readonly withinMicros?: number;
 }): Violation[] {
   const { withinMicros = Infinity } = evidence;
@@ -20,12 +20,16 @@ export function everythingIsServed(evidence: {
     if (outcome?.kind === 'found' || outcome?.kind === 'missing' || outcome?.kind === 'stored') {
       const tookMicros = (operation.end?.micros ?? 0) - operation.startMicros;
       if (tookMicros <= withinMicros) continue;
-      const message = `${name} took ${tookMicros / 1_000} ms; at most ${withinMicros / 1_000} are expected`;
+      const message = `${name} took ${tookMicros / 1_000} ms; expected at most ${withinMicros / 1_000} ms`;
       broken.push({ guarantee, key: operation.key, message });
       continue;
     }
     const why = outcome !== undefined && 'message' in outcome ? `: ${outcome.message}` : '';
-    broken.push({ guarantee, key: operation.key, message: `${name} ended ${outcome?.kind}${why}` });
+    broken.push({
+      guarantee,
+      key: operation.key,
+      message: `${name} failed with outcome ${outcome?.kind}${why}`,
+    });
   }
   return broken;
 }

@@ -1,8 +1,8 @@
 /**
  * Checks monotonic reads in a follower region: it may lag, but never returns an older version of a key after a newer version.
  *
- * The follower's clients only read. Once a tombstone is purged, a read returns no version at all. That is accepted only if the writing
- * region had a delete, or an expiring value, at least as new as the version returned before.
+ * The follower's clients only read. Once a tombstone is purged, a read returns no version at all. Such a read is valid only if the writing
+ * region wrote a delete or an expiring value that is at least as new as every version read earlier.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
@@ -12,7 +12,7 @@ import { byKey, type Violation } from './broken-promise.ts';
 
 export function followersNeverGoBack(evidence: {
   readonly reads: readonly Operation[];
-  /** Operations of the region that takes the writes. */
+  /** The operations in the region that accepts writes. */
   readonly writes: readonly Operation[];
 }): Violation[] {
   const deletes = byKey(evidence.writes.filter((write) => isWrite(write) && showsDelete(write)));
@@ -33,8 +33,8 @@ export function followersNeverGoBack(evidence: {
       const shown = before && dotRead(before);
       if (before === undefined || shown === undefined) return [];
       const message =
-        `read #${before.id} had shown ${formatDot(shown)}, and the later read #${read.id} at ${read.node} ` +
-        `answered ${seen === undefined ? 'nothing' : formatDot(seen)}`;
+        `read #${before.id} returned ${formatDot(shown)}, but the later read #${read.id} at ${read.node} ` +
+        `returned ${seen === undefined ? 'nothing' : formatDot(seen)}`;
       return [{ guarantee: 'followers-never-go-back', key, message }];
     });
   });

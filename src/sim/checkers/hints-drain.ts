@@ -1,4 +1,4 @@
-/** Checks that every hint is delivered after the last fault, so that no node keeps any. */
+/** Checks that every hint is delivered after the last fault, so that no node has hints left. */
 
 import type { HintSummary } from '../../storage/store.ts';
 import type { Violation } from './broken-promise.ts';
@@ -15,7 +15,7 @@ export function hintsDrain(evidence: { readonly hints: readonly HintsOfNode[] })
       .map((hint) => ({
         guarantee: 'hints-drain',
         key: undefined,
-        message: `${node} still keeps ${hint.count} hints for ${hint.target} long after the last fault`,
+        message: `${node} still has ${hint.count} hints for ${hint.target} long after the last fault`,
       })),
   );
 }

@@ -9,8 +9,8 @@ test('index-survives-restarts detects index entries that a restart lost or added
       ({ message }) => message,
     );
   assert.deepEqual(brokenBy('a 1', 'b 2'), []);
-  assert.match(brokenBy('a 1')[0] ?? '', /lacks \[b 2\] and has \[\]/);
-  assert.match(brokenBy('a 1', 'b 2', 'c 3')[0] ?? '', /lacks \[\] and has \[c 3\]/);
+  assert.match(brokenBy('a 1')[0] ?? '', /lost \[b 2\] and gained \[\]/);
+  assert.match(brokenBy('a 1', 'b 2', 'c 3')[0] ?? '', /lost \[\] and gained \[c 3\]/);
   const missing = indexSurvivesRestarts({ before, after: [], startedFrom: 'the log alone' });
   assert.equal(missing.length, 1, 'a node that does not start has lost all');
 });

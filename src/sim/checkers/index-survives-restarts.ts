@@ -14,7 +14,7 @@ export interface IndexOfNode {
 export function indexSurvivesRestarts(evidence: {
   readonly before: readonly IndexOfNode[];
   readonly after: readonly IndexOfNode[];
-  /** What the nodes rebuilt their index from, for the violation message. */
+  /** The source from which the nodes rebuilt their indexes, such as the log. Used in the violation message. */
   readonly startedFrom: string;
 }): Violation[] {
   const broken: Violation[] = [];
@@ -24,8 +24,8 @@ export function indexSurvivesRestarts(evidence: {
     const come = now.filter((line) => !lines.includes(line));
     if (gone.length + come.length === 0) continue;
     const message =
-      `after a start from ${evidence.startedFrom} the index of ${node} ` +
-      `lacks [${gone.join(', ')}] and has [${come.join(', ')}]`;
+      `after a restart from ${evidence.startedFrom}, the index of ${node} ` +
+      `lost [${gone.join(', ')}] and gained [${come.join(', ')}]`;
     broken.push({ guarantee: 'index-survives-restarts', key: undefined, message });
   }
   return broken;

@@ -3,7 +3,7 @@
  * timestamp is below an already known version (an overtaken write) may be ordered earlier.
  *
  * Uses the zone algorithm of Gibbons and Korach (1997). No write is overtaken if every write carries the newest known version of the key as
- * its causal context, or if all writes go through one node. With `stampsFollowTime` the checker verifies this too.
+ * its causal context, or if all writes go through one node. With `stampsFollowTime`, the checker also verifies that no write was overtaken.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -26,7 +26,7 @@ export function keysAreRegisters(evidence: {
     if (overtaken !== undefined) {
       const { id, dot, by } = overtaken;
       const message =
-        `#${by.operation.id} (${by.operation.kind}) had shown ${formatDot(by.dot)}, and the later write #${id} was ` +
+        `#${by.operation.id} (${by.operation.kind}) returned ${formatDot(by.dot)}, but the later write #${id} was ` +
         `given the earlier timestamp ${formatDot(dot)}`;
       broken.push({ guarantee, key, message });
     }

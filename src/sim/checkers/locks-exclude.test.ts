@@ -14,7 +14,7 @@ function judge(...grants: LockGrant[]): string[] {
 
 test('a second holder within the TTL violates the guarantee', () => {
   assert.deepEqual(judge(grant(1, 0, 10), grant(2, 980, 990)), [
-    '#2 got the lock 990 ms after #1 had asked for it with a TTL of 1000 ms',
+    '#2 acquired the lock only 990 ms after #1 had requested it with a TTL of 1000 ms',
   ]);
 });
 

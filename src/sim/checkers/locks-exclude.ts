@@ -1,17 +1,17 @@
 /**
- * Checks mutual exclusion: a lock gets no second holder until the first holder releases it, or its TTL has passed since the first holder's
- * request. This holds for any clock skew, unless a clock jumps forward.
+ * Checks mutual exclusion: a lock is not granted again until its holder releases it or its TTL expires. The TTL is measured from the start
+ * of the holder's request. This holds for any clock skew, unless a clock jumps forward.
  */
 
 import type { LockGrant } from '../clients/mixed-history.ts';
 import { byKey, type Violation } from './broken-promise.ts';
 
-/** Clocks and expiries count whole milliseconds. */
+/** Tolerance for rounding: clocks and expiry times have a resolution of one millisecond. */
 const roundingMicros = 1_000;
 
 export function locksExclude(evidence: {
   readonly grants: readonly LockGrant[];
-  /** Microseconds that a node's clock may gain each second. */
+  /** The maximum drift of a node's clock, in microseconds per second. */
   readonly driftPerMillion: number;
 }): Violation[] {
   const heldUntil = ({ startMicros, ttlMs, releasedMicros = Infinity }: LockGrant): number => {
@@ -21,13 +21,13 @@ export function locksExclude(evidence: {
   return [...byKey(evidence.grants)].flatMap(([key, grants]) => {
     const ordered = grants.toSorted((left, right) => left.endMicros - right.endMicros);
     return ordered.flatMap((second, index) => {
-      // A reply may be late, so the grant that was acknowledged second may have been the first.
+      // A reply may be delayed, so the grant that was acknowledged second may have been issued first.
       const first = ordered
         .slice(0, index)
         .find((other) => second.endMicros < heldUntil(other) && other.endMicros < heldUntil(second));
       if (first === undefined) return [];
       const afterMs = Math.floor((second.endMicros - first.startMicros) / 1_000);
-      const message = `#${second.id} got the lock ${afterMs} ms after #${first.id} had asked for it with a TTL of ${first.ttlMs} ms`;
+      const message = `#${second.id} acquired the lock only ${afterMs} ms after #${first.id} had requested it with a TTL of ${first.ttlMs} ms`;
       return [{ guarantee: 'locks-exclude', key, message }];
     });
   });

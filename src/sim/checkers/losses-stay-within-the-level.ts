@@ -1,9 +1,9 @@
 /**
- * Checks that the weaker durability levels lose no more than documented. `interval` and `never` lose writes only in a power loss, and
- * `interval` only the writes of the last interval before it.
+ * Checks that the weaker durability levels lose no more data than documented. Levels `interval` and `never` may lose writes only in a power
+ * loss. With `interval`, the loss is limited to one fsync interval of writes.
  *
  * A simulated disk records the time of its oldest unsynced write, so the possible loss is known exactly. A write may be lost only if at
- * least W nodes lost power while they may have held it unsynced. With fewer such nodes, one copy survives.
+ * least W nodes lost power while it may have been unsynced on their disks. With fewer such nodes, at least one copy survives.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -43,7 +43,7 @@ export function lossesStayWithinTheLevel(evidence: {
   const { intervalMs } = durability;
   const broken: Violation[] = [];
   for (const { node, atMicros, durableToMicros, servingSinceMicros } of powerLosses) {
-    // If a process exited before its fsync, the data stays unsynced until the next process starts, so no bound applies.
+    // The bound does not apply to unsynced data that an earlier process left behind, since nothing fsyncs it until the next start.
     if (servingSinceMicros === undefined || servingSinceMicros > durableToMicros) continue;
     const unsyncedMs = (atMicros - durableToMicros) / 1_000;
     if (unsyncedMs <= intervalMs + slackMicros / 1_000) continue;

@@ -1,6 +1,6 @@
 /**
  * Checks that no read returns a value that was never written. It reports torn or mixed values, values of other keys, values of writes that
- * were refused or had not begun, and values returned with the wrong dot (version id).
+ * were refused or had not started, and values returned with the wrong dot (version id).
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
@@ -34,11 +34,12 @@ function problemOf(read: ReadOperation, byId: ReadonlyMap<number, Operation>): s
   const write = byId.get(writerOf(value) ?? 0);
   if (write?.kind !== 'put') return `${value.length} bytes that nobody wrote`;
   if (write.key !== read.key) return `the value of #${write.id}, which wrote ${write.key}`;
-  if (!mayHaveTakenEffect(write)) return `the value of #${write.id}, which was ${write.end?.outcome.kind}`;
+  if (!mayHaveTakenEffect(write))
+    return `the value of #${write.id}, whose outcome was ${write.end?.outcome.kind}`;
   if (write.startMicros > (read.end?.micros ?? 0)) return `the value of #${write.id} before it was written`;
   const given = write.end?.outcome;
   if (given !== undefined && 'dot' in given && compareDots(given.dot, dot) !== 0) {
-    return `the value of #${write.id} under ${formatDot(dot)} instead of ${formatDot(given.dot)}`;
+    return `the value of #${write.id} with version id ${formatDot(dot)} instead of ${formatDot(given.dot)}`;
   }
   return undefined;
 }

@@ -1,9 +1,9 @@
 /**
- * Checks that no queue grows without bound, and no work is left over. The load of each node is checked during the whole run, and once more
- * after a quiet phase.
+ * Checks that no queue grows without bound and no resource leaks. The load of each node is sampled throughout the run, and once more after
+ * a quiet phase (a period without faults or client requests).
  *
- * While faults happen, the bounds come from `core/limits.ts` and the number of clients. In the quiet phase they are tight, so a single run
- * shows a timer, call or file that is never released.
+ * During faults, the bounds are derived from `core/limits.ts` and the number of clients. In the quiet phase they are tight, so a single run
+ * reveals a timer, peer call or file that is never released.
  */
 
 import { replicaLimits } from '../../replica/replica-limits.ts';
@@ -22,45 +22,56 @@ export interface LoadSample {
 }
 
 export interface LoadBounds {
-  /** Clients, each with one request at a time. */
+  /** The number of clients. Each sends one request at a time. */
   readonly clients: number;
-  /** Number of requests that nodes may still be executing for one client, which times out and moves on before the nodes do. */
+  /**
+   * The maximum number of requests in flight per client. It exceeds one because nodes may still be executing a request after its client has
+   * timed out and sent the next.
+   */
   readonly requestsOfClient?: number;
   readonly nodes: number;
-  /** Whether nodes run a Redis frontend and keep a cache. */
+  /** Whether the nodes run a Redis frontend and have a cache. */
   readonly hasFrontends?: boolean;
 }
 
-/** Load that belongs to no single node. */
+/** Load measurements of the network and the scheduler, which belong to no single node. */
 export interface NetworkLoad {
   readonly connections: number;
-  /** Bytes of frames that partitions hold back. */
+  /** The total size of the frames delayed by network partitions. */
   readonly heldBytes: number;
-  /** Events that wait in the scheduler. */
+  /** The number of events pending in the scheduler. */
   readonly events: number;
 }
 
-/** Timers of an idle node: one for each background loop and for its clock, plus hinted-handoff timers for each member. */
+/** Maximum timers on an idle node: one per background loop, one for its clock, and hinted-handoff timers for each member. */
 const quietTimersMax = (nodes: number): number => 8 + 3 * nodes;
-/** A Redis frontend watches the keys of its settings at their owners. Each watch is a call, with timers at both ends. */
+/**
+ * Maximum watches on an idle node. A Redis frontend watches the keys that store its settings, on their replicas. Each watch is a pending
+ * peer call with timers on both nodes.
+ */
 const watchesMax = (nodes: number): number => 2 * nodes;
 const timersOfWatch = 3;
-/** Heartbeats and background comparisons. */
+/** Maximum peer calls in flight on an idle node: heartbeats and anti-entropy. */
 const quietCallsMax = (nodes: number): number => 4 * nodes;
-/** Events other than timers: frames, timeouts of silent connections, disk operations, and events of the scenario itself. */
+/**
+ * Maximum pending events other than timers in an idle cluster: frames, connection timeouts, disk operations and the scenario's own events.
+ */
 const quietEventsMax = (nodes: number): number => 20 + 4 * nodes * nodes;
-/** Even an idle node may be writing a little when it is sampled, caused by a heartbeat or a new tombstone GC watermark. */
+/** Maximum bytes queued for the log on an idle node. A heartbeat or a new tombstone GC watermark may cause a small write. */
 const quietLogBytesMax = 4_096;
-/** Files other than segments: a lock, and a checkpoint while it is written. */
+/** Maximum open files other than segments, such as the lock file and a checkpoint being written. */
 const filesBesideSegmentsMax = 8;
-/** Work that waits for a paused process: three seconds of frames, timers and completions. */
+/** Maximum events queued for a paused process: three seconds of frames, timers and I/O completions. */
 const waitingMax = 5_000;
-/** Replication continues after the client's reply, up to the request timeout, so one busy client causes many concurrent calls. */
+/**
+ * Maximum peer calls in flight per client. Replication continues after the reply, up to the request timeout, so one busy client causes many
+ * concurrent calls.
+ */
 const callsPerClient = 1_000;
-/** Old requests may still be in flight when the next requests arrive. */
+/** The default for `LoadBounds.requestsOfClient`. */
 const requestsOfClientUsually = 4;
 
-/** Finds bounds that were exceeded during a run. Only the maximum samples are needed. */
+/** Reports every bound that was exceeded during a run. It is enough to pass the peak samples. */
 export function nothingPilesUp(evidence: {
   readonly samples: readonly LoadSample[];
   readonly bounds: LoadBounds;
@@ -79,7 +90,7 @@ export function nothingPilesUp(evidence: {
   });
 }
 
-/** Finds work that is left over after a quiet phase. */
+/** Reports requests, timers and other resources that remain after a quiet phase. */
 export function nothingIsLeftOver(evidence: {
   readonly samples: readonly LoadSample[];
   readonly network: NetworkLoad;
@@ -99,7 +110,7 @@ export function nothingIsLeftOver(evidence: {
   });
   const hold = (what: string, is: number, bound: number): void => {
     if (is <= bound) return;
-    const message = `in the quiet phase there were ${is} ${what}; at most ${bound} are expected`;
+    const message = `in the quiet phase there were ${is} ${what}; expected at most ${bound}`;
     broken.push({ guarantee, key: undefined, message });
   };
   hold('connections', network.connections, (nodes * (nodes - 1)) / 2);
@@ -119,7 +130,7 @@ function judge(
   const hold = (sample: LoadSample, what: string, is: number, bound: number): void => {
     if (is <= bound || told.has(`${sample.node} ${what}`)) return;
     told.add(`${sample.node} ${what}`);
-    const message = `${sample.node} had ${is} ${what} ${when}, at ${Math.round(sample.micros / 1_000)} ms; at most ${bound} are expected`;
+    const message = `${sample.node} had ${is} ${what} ${when}, at ${Math.round(sample.micros / 1_000)} ms; expected at most ${bound}`;
     broken.push({ guarantee, key: undefined, message });
   };
   const greatestSegments = new Map<string, number>();
@@ -135,8 +146,8 @@ function judge(
     hold(sample, 'bytes of hints', load.hintBytes, bounds.hintBytes);
     hold(sample, 'bytes waiting for the log', load.logBytes, bounds.logBytes);
     hold(sample, 'segments', load.segments, bounds.segments);
-    // A segment that compaction has replaced stays open while it is read. If many are replaced at once, they
-    // close one after the other.
+    // A segment that compaction has replaced stays open while it is being read. If many are replaced together, they are closed one by one,
+    // so the bound uses the peak segment count.
     const segments = greatestSegments.get(sample.node) ?? 0;
     hold(sample, 'open files', load.openFiles, 2 * segments + filesBesideSegmentsMax);
   }

@@ -73,7 +73,7 @@ describe('a weak write', () => {
       ['append', 20, { seen: [1] }],
     ];
     assert.match(judge([...twice, atLast(1)]), /loss of #2/);
-    assert.match(judge([...twice, ['append', 21, { seen: [1] }]]), /both #2 and #3 changed/);
+    assert.match(judge([...twice, ['append', 21, { seen: [1] }]]), /both #2 and #3 updated/);
     assert.match(judge([['set', 0, weak], ['remove', 20, { seen: [1] }], atLast(1)]), /loss of #2/);
   });
 });
@@ -103,7 +103,7 @@ describe('a write that a quorum acknowledged', () => {
 describe('atomic updates and quorum reads', () => {
   test('lose no append, and apply none twice', () => {
     assert.match(judge([['set', 0], ['append', 20], ['append', 40], atLast(1, 3)]), /loss of #2/);
-    assert.match(judge([['set', 0], ['append', 20], atLast(1, 2, 2)]), /#2 cannot be/);
+    assert.match(judge([['set', 0], ['append', 20], atLast(1, 2, 2)]), /#2 cannot appear/);
     const unknown = { outcome: 'unknown' } as const;
     const lists: Step[] = [
       ['set', 0],
@@ -127,13 +127,13 @@ describe('atomic updates and quorum reads', () => {
   });
 
   test('show no write that was refused or not yet sent', () => {
-    assert.match(judge([['set', 0, { outcome: 'refused' }], atLast(1)]), /#1 cannot be/);
+    assert.match(judge([['set', 0, { outcome: 'refused' }], atLast(1)]), /#1 cannot appear/);
     assert.match(
       judge([
         ['set', 100],
         ['read', 0, { seen: [1], ...weak }],
       ]),
-      /#1 cannot be/,
+      /#1 cannot appear/,
     );
   });
 

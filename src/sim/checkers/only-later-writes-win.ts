@@ -1,15 +1,16 @@
 /**
- * Checks these guarantees for plain writes and atomic updates on the same keys (`clients/mixed-history.ts`):
+ * Checks these guarantees for plain writes (blind writes without Paxos) and atomic updates on the same keys (`clients/mixed-history.ts`):
  *
  * - A write takes effect at most once.
- * - An acknowledged plain write or delete is overwritten only by a client write that may have a later timestamp, that is, a write that had
- *   not finished when the first write began, allowing for clock skew. Failed conditions, reads, recovery and cache renewals do not count as
- *   client writes.
+ * - An acknowledged plain write or delete is overwritten only by a client write that may have a later timestamp. That excludes any write
+ *   that finished before the overwritten write began, allowing for clock skew. Failed conditions, reads, recovery and cache renewals do not
+ *   count as client writes.
  * - A weak write (acknowledged at `w=1`, or possibly only by hints) can take effect late. It can lose to an atomic update that never saw
- *   it. It can also overwrite a later atomic update, if the two are no further apart than the clock skew. A write that a quorum
- *   acknowledged can do neither. A weak delete wins over later updates that only set an expiry.
+ *   it. It can also overwrite a later atomic update, if the two are no further apart than the clock skew. Neither happens to a write that a
+ *   quorum acknowledged. A weak delete wins over later updates that only set an expiry.
  * - Atomic updates and quorum reads are linearizable.
- * - A key may be absent after its TTL, and in a cache at any time. Neither expiry nor eviction brings a deleted value back.
+ * - A key may disappear once its TTL has passed. A key in a cache may be evicted at any time. Neither expiry nor eviction brings a deleted
+ *   value back.
  *
  * Each value is a list of the ids of the writes that produced it, so no search is needed: every reply is compared with every write that had
  * taken effect before its request. A set or replace starts a new list, and appends extend it. Once one list has replaced another, the old
@@ -21,9 +22,9 @@ import { byKey, type Violation } from './broken-promise.ts';
 
 export interface MixedEvidence {
   readonly operations: readonly MixedOperation[];
-  /** How far the timestamps of two nodes may be apart at one moment; `Infinity` if clocks are stepped. */
+  /** The maximum clock skew between two nodes; `Infinity` if the run steps clocks. */
   readonly skewMicros: number;
-  /** Whether a key is in a cache. */
+  /** Whether a key belongs to a cache, and so may be evicted. */
   readonly isEvictable: (key: string) => boolean;
 }
 
@@ -49,9 +50,12 @@ class KeyHistory {
   readonly #observations: readonly Observation[];
   readonly #skewMicros: number;
   readonly #isEvictable: boolean;
-  /** For each observed write: the earliest end of an operation that observed it, and the first id of the list that contained it. */
+  /**
+   * For each observed write: `byMicros` is the earliest end time of an operation that observed it, and `head` is the first id of the list
+   * that contained it.
+   */
   readonly #observed = new Map<number, { readonly byMicros: number; readonly head: number }>();
-  /** For each list, keyed by its first id: the latest start of an operation that observed it. */
+  /** For each list, keyed by its first id: the latest start time of an operation that observed the list. */
   readonly #currentAtMicros = new Map<number, number>();
 
   constructor(operations: readonly MixedOperation[], skewMicros: number, isEvictable: boolean) {
@@ -84,7 +88,7 @@ class KeyHistory {
       });
       return wrong === undefined
         ? []
-        : [`${describeOperation(reader)} saw ${show(seen)}, where #${wrong} cannot be`];
+        : [`${describeOperation(reader)} saw ${show(seen)}, but #${wrong} cannot appear at that position`];
     });
   }
 
@@ -96,7 +100,7 @@ class KeyHistory {
     const noteNext = (id: number, successor: number): void => {
       const other = next.get(id) ?? successor;
       if (other !== successor)
-        messages.add(`both #${other} and #${successor} changed the value that #${id} left`);
+        messages.add(`both #${other} and #${successor} updated the value written by #${id}`);
       next.set(id, other);
     };
     for (const { list } of this.#observations) {
@@ -115,7 +119,7 @@ class KeyHistory {
     return [...messages];
   }
 
-  /** Finds replies that lack a write that had taken effect, although no later write can have replaced it. */
+  /** Finds lost writes: a reply lacks a write that had taken effect, and no later write can have overwritten that write. */
   findLosses(): string[] {
     return this.#observations.flatMap((observation) => {
       const { by, list } = observation;
@@ -137,21 +141,21 @@ class KeyHistory {
     const head = this.#operations.get(list[0] ?? 0);
     if (head === undefined) return !this.#mayBeAbsent(write, by);
     if (hadTakenEffect) return !this.#mayReplace(head, write);
-    // A weak write that no request has seen loses to any write with a later timestamp, except that a delete does not lose to an expiry
-    // update.
+    // A weak write that no request has observed loses to any write with a later timestamp. The exception is a weak delete, which does not
+    // lose to an update that only sets an expiry.
     const updates = this.#writes.filter(
       ({ id, kind }) => list.includes(id) || (kind === 'expire' && write.kind === 'set'),
     );
     return !updates.some((update) => update.startMicros <= by.endMicros && this.#mayBeLater(update, write));
   }
 
-  /** Finds a request that saw the key absent between two moments at which it had the same list. */
+  /** Finds a request that saw the key as absent after this list was created and before this observation of it. */
   #absenceBefore({ by, list }: Observation): MixedOperation | undefined {
     const head = this.#operations.get(list[0] ?? 0);
     if (head === undefined) return undefined;
     return this.#observations.find(({ by: earlier, list: seen }) => {
       if (seen.length > 0 || earlier.endMicros >= by.startMicros) return false;
-      // Nodes learn of an eviction or an expiry one after the other.
+      // An eviction or expiry does not take effect on all nodes simultaneously, so the key may be absent on only some of them.
       if (this.#isEvictable || this.#writes.some((write) => this.#mayHaveExpired(write, earlier)))
         return false;
       return this.#effectiveByMicros(head) < earlier.startMicros;
@@ -197,7 +201,7 @@ class KeyHistory {
     );
   }
 
-  /** The time by which a quorum certainly had the write, or a later write. */
+  /** The time by which this write, or a later write, had definitely reached a quorum. */
   #effectiveByMicros({ id, outcome, isWeak, endMicros }: MixedOperation): number {
     const acknowledgedMicros = outcome === 'acknowledged' && isWeak !== true ? endMicros : Infinity;
     return Math.min(acknowledgedMicros, this.#observed.get(id)?.byMicros ?? Infinity);
@@ -229,7 +233,7 @@ function show(list: readonly number[]): string {
   return list.length === 0 ? 'no value' : `[${list.join(' ')}]`;
 }
 
-/** An operation in one line, for violation messages and the narrated log. */
+/** Formats an operation as one line, for violation messages and the human-readable run log. */
 export function describeOperation({
   id,
   kind,

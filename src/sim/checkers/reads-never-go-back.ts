@@ -1,6 +1,6 @@
 /**
- * Checks monotonic reads where every read quorum intersects every write quorum. A read returns a version at least as new as any version
- * that was acknowledged, or read by any client, before the read began.
+ * Checks monotonic reads, in configurations in which every read quorum intersects every write quorum. A read returns a version at least as
+ * new as any version that was acknowledged, or read by any client, before the read began.
  *
  * This requires a read to write its result back to a quorum before it replies (Attiya, Bar-Noy, Dolev 1995). With sloppy quorums and more
  * than N nodes, quorums may not intersect, so the checker skips those runs. A version returned by a read constrains later reads only if any
@@ -31,8 +31,8 @@ export function readsNeverGoBack(evidence: {
       const seen = dotRead(read);
       if (floor === undefined || (seen !== undefined && compareDots(seen, floor.dot) >= 0)) continue;
       const message =
-        `#${floor.operation.id} (${floor.operation.kind}) had shown ${formatDot(floor.dot)}, and the later ` +
-        `read #${read.id} at ${read.node} answered ${seen === undefined ? 'nothing' : formatDot(seen)}`;
+        `#${floor.operation.id} (${floor.operation.kind}) returned ${formatDot(floor.dot)}, but the later ` +
+        `read #${read.id} at ${read.node} returned ${seen === undefined ? 'nothing' : formatDot(seen)}`;
       broken.push({ guarantee, key, message });
     }
   }

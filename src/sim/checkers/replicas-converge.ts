@@ -1,7 +1,7 @@
 /**
  * Checks convergence: some time after the last fault all replicas of a key hold the same bytes, even without reads.
  *
- * The checker compares both the bytes and the Merkle hashes ("sums") that anti-entropy uses. Comparing only hashes could miss a bug in the
+ * The checker compares both the bytes and the Merkle hashes (`sums`) that anti-entropy uses. Comparing only hashes could miss a bug in the
  * hashing. Comparing only bytes could miss hashes that differ for equal data, which would keep anti-entropy busy forever.
  */
 
@@ -31,7 +31,7 @@ export function replicasConverge(evidence: {
     const [first] = sums;
     if (first === undefined || sums.every(({ sum }) => equalSums(sum, first.sum))) return [];
     const counts = sums.map(({ node, sum }) => `${node}: ${sum.count} versions`).join(', ');
-    const message = `the sums of partition ${partition} differ: ${counts}`;
+    const message = `the Merkle hashes of partition ${partition} differ: ${counts}`;
     return [{ guarantee: 'replicas-converge', key: undefined, message }];
   });
   for (const { key, copies } of evidence.copies) {

@@ -9,7 +9,7 @@ const plan: SwarmPlan = { ...ordinaryPlan, durability: { mode: 'always' }, frail
 
 test('restarts-are-let-in detects a node that was refused although its disk had lost nothing', () => {
   assert.deepEqual(restartsAreLetIn({ plan, doubted: 0 }), []);
-  assert.match(restartsAreLetIn({ plan, doubted: 2 })[0]?.message ?? '', /refused 2 starts/);
+  assert.match(restartsAreLetIn({ plan, doubted: 2 })[0]?.message ?? '', /rejected a restarted node 2 times/);
 });
 
 test('restarts-are-let-in reports nothing if a disk may have lost data that peers know of', () => {

@@ -1,6 +1,6 @@
 /**
- * Checks that an ordinary restart is never mistaken for a rolled-back disk. If disks keep durable data, peers must accept a node after any
- * crash, since a refusal would keep the node out needlessly.
+ * Checks that an ordinary restart is never mistaken for a disk rollback. As long as a node's disk retains all fsynced data, its peers must
+ * accept it after any crash. Rejecting it would needlessly keep it out of the cluster.
  */
 
 import { losesDurableBytes, type SwarmPlan } from '../plans/swarm-plan.ts';
@@ -13,6 +13,6 @@ export function restartsAreLetIn(evidence: {
 }): Violation[] {
   const { plan, doubted } = evidence;
   if (doubted === 0 || plan.durability.mode !== 'always' || losesDurableBytes(plan)) return [];
-  const message = `peers refused ${doubted} starts of nodes whose disks had kept all durable data`;
+  const message = `peers rejected a restarted node ${doubted} times, although no disk had lost durable data`;
   return [{ guarantee: 'restarts-are-let-in', key: undefined, message }];
 }

@@ -1,6 +1,7 @@
 /**
- * Checks that a replaced or deleted value stays replaced or deleted, even if clocks are wrong. An acknowledged write that began well after
- * another write had finished must have the later timestamp, even if the earlier write's outcome was `unknown`.
+ * Checks that a replaced or deleted value stays replaced or deleted, even if clocks are wrong. If an acknowledged write began more than
+ * `toleranceMicros` after another write finished, it must have the later timestamp. This holds even if the earlier write's outcome was
+ * `unknown`.
  *
  * Without a causal context, the highest timestamp wins. If the earlier write had the higher timestamp, its value would eventually reappear.
  */
@@ -15,7 +16,7 @@ const guarantee = 'stamps-follow-time';
 export function stampsFollowTime(evidence: {
   /** Operations of a run in which a majority of the clocks is correct at any time. */
   readonly history: readonly Operation[];
-  /** Maximum skew between correct clocks, plus the age of the clock readings that nodes have from each other. */
+  /** The maximum skew between correct clocks, plus the maximum age of a node's readings of its peers' clocks. */
   readonly toleranceMicros: number;
 }): Violation[] {
   const broken: Violation[] = [];
@@ -27,7 +28,7 @@ export function stampsFollowTime(evidence: {
       if (dot === undefined || before === undefined || compareDots(dot, before.dot) > 0) continue;
       const { operation } = before;
       const message =
-        `#${operation.id} got the timestamp ${formatDot(before.dot)} from ${operation.node}, and #${write.id}, which began ` +
+        `#${operation.id} got the timestamp ${formatDot(before.dot)} from ${operation.node}, but #${write.id}, which began ` +
         `${Math.floor((write.startMicros - before.micros) / 1_000)} ms after it finished, got the earlier timestamp ${formatDot(dot)}`;
       broken.push({ guarantee, key, message });
     }

@@ -8,12 +8,12 @@ import type { Violation } from './broken-promise.ts';
 
 const guarantee = 'tombstones-go';
 
-/** Remains of deletes on a node. */
+/** The tombstones that remain on a node. */
 export interface TombstonesOfNode {
   readonly node: NodeId;
   /** Keys with a tombstone in the index. */
   readonly held: readonly string[];
-  /** Files of the log that still contain the name of a deleted key, each with that key. */
+  /** Log files that still contain a deleted key, as pairs of file and key. */
   readonly onDisk: readonly { readonly file: string; readonly key: string }[];
 }
 

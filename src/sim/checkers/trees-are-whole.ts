@@ -12,13 +12,13 @@ import type { Token } from '../../core/ring/token.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 
 export interface TreeState {
-  /** Trees with a missing page. */
+  /** Trees that are missing a page. */
   readonly torn: readonly TreeName[];
   /** Trees with many more pages than they need. */
   readonly wasteful: readonly TreeName[];
 }
 
-/** The tolerated number of dead pages: half the number of live pages, plus a few. */
+/** A tree may have up to `deadShareMax` unreachable pages per live page, plus `deadMin`. */
 const deadShareMax = 1 / 2;
 const deadMin = 8;
 

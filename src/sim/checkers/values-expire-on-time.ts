@@ -1,9 +1,10 @@
 /**
- * Checks that a value is readable until its expiry time and never after, and that a value without an expiry stays. The expiry time is part
- * of the version, so it is the same on all replicas.
+ * Checks that a value is readable until its expiry time and never after, and that a value without an expiry time never expires. The expiry
+ * time is part of the version, so it is the same on all replicas.
  *
  * The coordinator of a read uses its estimate of the cluster's time. The checker therefore uses that estimate too, sampled when the read
- * arrives and when it is answered. Between the two samples, the estimate may have stepped back as the node heard from more members.
+ * arrives and when it is answered. Between the two samples, the estimate may have stepped back as the node received clock readings from
+ * more members.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -35,10 +36,10 @@ function problemOf(read: ReadOperation, byId: ReadonlyMap<number, Operation>): s
     const { dot, expiresAtMs, value } = outcome.version;
     const write = byId.get(writerOf(value) ?? 0);
     if (write?.kind === 'put' && (write.expiresAtMs ?? 0) !== expiresAtMs) {
-      return `showed ${formatDot(dot)} to expire at ${expiresAtMs}, and #${write.id} said ${write.expiresAtMs}`;
+      return `returned ${formatDot(dot)} with expiry time ${expiresAtMs}, but #${write.id} had set ${write.expiresAtMs}`;
     }
     if (expiresAtMs !== 0 && expiresAtMs <= firstMs) {
-      return `showed ${formatDot(dot)}, which had expired ${firstMs - expiresAtMs} ms before the read arrived`;
+      return `returned ${formatDot(dot)}, which had expired ${firstMs - expiresAtMs} ms before the read arrived`;
     }
   }
   if (outcome?.kind === 'missing' && outcome.digest?.tombstone === false) {

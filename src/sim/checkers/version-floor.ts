@@ -1,4 +1,7 @@
-/** For checkers: the newest version that finished operations had revealed by each point in time. */
+/**
+ * Tracks the newest version that completed operations had returned by each point in time. Checkers use it as the lower bound for later
+ * operations.
+ */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { Operation } from '../clients/history.ts';
@@ -11,10 +14,10 @@ export interface KnownVersion {
 }
 
 export class VersionFloor {
-  /** Ascending in both time and version. */
+  /** The known versions, in ascending order of both time and version. */
   readonly #rising: KnownVersion[] = [];
 
-  /** `dotOf` returns the version that an operation had made known at its end, if any. */
+  /** `dotOf` returns the id of the version that an operation wrote or read, or undefined to ignore the operation. */
   constructor(operations: readonly Operation[], dotOf: (operation: Operation) => Dot | undefined) {
     const known: KnownVersion[] = [];
     for (const operation of operations) {
@@ -30,7 +33,7 @@ export class VersionFloor {
     }
   }
 
-  /** The newest version known before an instant. */
+  /** Returns the newest version that was known before time `micros`. */
   before(micros: number): KnownVersion | undefined {
     let low = 0;
     let high = this.#rising.length;

@@ -1,8 +1,8 @@
 /**
- * Checks that a write gets no timestamp later than the moment at which its client gave up. Otherwise the write would replace a value that
- * the client has since written through another node.
+ * Checks that a write's timestamp is never later than the time at which its client timed out or disconnected. Otherwise the write could
+ * overwrite a value that the client has since written through another node.
  *
- * The client never got a reply, so only a read reveals the timestamp of such a write.
+ * Such a write gets no reply, so its timestamp is known only if a read returns it.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -16,7 +16,7 @@ const guarantee = 'who-has-gone-writes-nothing';
 export function whoHasGoneWritesNothing(evidence: {
   /** Operations on nodes whose clocks never jumped. */
   readonly history: readonly Operation[];
-  /** Maximum time by which these clocks may be ahead. */
+  /** The maximum time by which the nodes' clocks may be ahead of simulation time. */
   readonly toleranceMs: number;
 }): Violation[] {
   const givenUp = new Map(

@@ -1,4 +1,4 @@
-/** Shared code of the simulated clients that make atomic updates: appends to lists, and transfers between accounts. */
+/** Shared code of the simulated clients that perform atomic updates: list appends and account transfers. */
 
 import type { Entry } from '../../core/pages/page.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
@@ -14,18 +14,24 @@ import type { History } from './history.ts';
 import { SimClient } from './sim-client.ts';
 
 const retriesMax = 6;
-/** One in this many updates switches to a newly drawn coordinator for its key. */
+/** An update picks a new random coordinator for its key with probability 1 / `homeOneIn`. */
 const homeOneIn = 20;
 
 export interface AgreeingRun {
   readonly world: World;
   readonly cluster: Pick<SimCluster, 'nodes' | 'waitUntil'>;
   readonly history: History;
-  /** For each key or group, the node through which all clients currently update it; undefined if they use any node. */
+  /**
+   * For each key or key group, the coordinator that all clients currently use for its updates. Undefined if every update goes to a random
+   * node.
+   */
   readonly homes: Map<string, SimNode> | undefined;
 }
 
-/** In half of the runs, all clients update a key through the same node for a while, so that the fast path is used. */
+/**
+ * Returns the initial `AgreeingRun.homes`. In half of the runs, all clients update a key through the same node for a while, to exercise the
+ * Paxos fast path.
+ */
 export function homesOf({ random }: World): AgreeingRun['homes'] {
   return random.fork('homes').below(2) === 0 ? new Map() : undefined;
 }
@@ -41,7 +47,7 @@ export class AgreeingClient {
     this.client = new SimClient({ ...run, random: random.fork('travel') });
   }
 
-  /** The node through which to update a key or a group. */
+  /** Picks the coordinator for an update of a key or key group. */
   nodeFor(name: string): SimNode {
     const { cluster, homes } = this.#run;
     const home = homes?.get(name);
@@ -52,9 +58,9 @@ export class AgreeingClient {
   }
 
   /**
-   * Sends an update. While the outcome is unknown, retries at any node and passes the ids of the earlier attempts in `retryOf`. Resolves to
-   * the outcome if the update was certainly applied, and records a refusal in `operation`. `counter` is the name prefix of the coverage
-   * counters.
+   * Sends an update. While the outcome is unknown, retries on any node and passes the ids of the earlier attempts in `retryOf`. Resolves to
+   * the outcome if the update was definitely applied, and to undefined otherwise. Sets `operation.isRefused` if the update definitely had
+   * no effect. `counter` is the name prefix of the coverage counters.
    */
   async change<Answer>(
     operation: ListOperation,
@@ -83,12 +89,12 @@ export class AgreeingClient {
   }
 }
 
-/** An element of a list that is kept as a tree. */
+/** Encodes an operation id as an element of a list that is stored as a B+tree. */
 export function entryOf(id: number): Entry {
   return { key: new Uint8Array(0), value: new TextEncoder().encode(String(id)), expiresAtMs: 0 };
 }
 
-/** Reads a list from a tree or a string. */
+/** Decodes a list of operation ids from a B+tree or from a comma-separated string. */
 export function listIn(value: Uint8Array, trees: readonly PageTree[] | undefined): number[] {
   const decoder = new TextDecoder();
   const [tree] = trees ?? [];

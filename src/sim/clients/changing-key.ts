@@ -1,9 +1,10 @@
 /**
- * Clients that write a key while its siblings setting is switched on and off. They use the siblings API or the single-value API, according
- * to the node's setting at that moment.
+ * Clients that write a key while its siblings setting is switched on and off. With siblings on, concurrent writes are all kept; with
+ * siblings off, a "plain" write overwrites the value. Each request uses the siblings API or the single-value API, according to its node's
+ * current setting.
  *
- * At the end the key keeps siblings. Then every write must be present unless another write could have replaced it. Overwritten or deleted
- * values must not come back, under either setting.
+ * The run ends with siblings on. Every write must then be present, unless another write could have replaced it. Overwritten or deleted
+ * values must not reappear under either setting.
  */
 
 import type { SharedSettings } from '../../core/config.ts';
@@ -23,16 +24,16 @@ const key = new TextEncoder().encode(keyText);
 interface Write {
   readonly id: number;
   readonly isDelete: boolean;
-  /** The values that the write's client had read. */
+  /** The ids of the values that the client read before this write. */
   readonly read: readonly number[];
-  /** The version that the write's client had read through the single-value API, while siblings were off. */
+  /** The version that the client read before this write, if it used the single-value API. */
   readonly readVersion: Dot | undefined;
   /** Whether the node treated this write as a sibling, according to its version of the cluster record. */
   isSibling: boolean;
   startedIn: number;
   readonly startMicros: number;
   endMicros: number;
-  /** Undefined if the dot is unknown. */
+  /** The write's version id; undefined if it is unknown. */
   dot: Dot | undefined;
   end: 'stored' | 'refused' | 'unknown';
 }
@@ -40,9 +41,9 @@ interface Write {
 interface Reading {
   readonly kind: 'read';
   readonly ids: readonly number[];
-  /** The context that a write sends back: the context of siblings, or the ETag of a value. */
+  /** The causal context for the next write: the context returned with the siblings, or the ETag of a single value. */
   readonly context: string;
-  /** The version, if there is one value. */
+  /** The version id, if the read used the single-value API. */
   readonly dot?: Dot;
 }
 
@@ -52,7 +53,7 @@ export class ChangingKey {
   readonly #shown: { readonly ids: readonly number[]; readonly sinceMs: number }[] = [];
   readonly #writes: Write[] = [];
   readonly #broken: string[] = [];
-  /** Whether the key keeps siblings, for each seen version of the cluster record. */
+  /** Whether siblings are on, for each version of the cluster record seen so far. */
   readonly #rules = new Map<number, boolean>();
 
   constructor(run: SiblingRun) {
@@ -72,7 +73,7 @@ export class ChangingKey {
     this.#rules.set(version, siblings.length > 0);
   }
 
-  /** Usually reads, and then writes. */
+  /** Performs one write, usually preceded by a read. */
   async step(random: SimRandom): Promise<void> {
     const { world, plan } = this.#run;
     const client = new SimClient({ ...this.#run, random: random.fork(`travel ${this.#writes.length}`) });
@@ -100,7 +101,8 @@ export class ChangingKey {
     if (outcome.kind !== 'found') return { kind: 'none' };
     const { value, dot } = outcome.version;
     const id = idOf(value);
-    if (!Number.isInteger(id)) this.#broken.push(`a reader of one value got ${value.length} other bytes`);
+    if (!Number.isInteger(id))
+      this.#broken.push(`a single-value read returned ${value.length} bytes that no client wrote`);
     return { kind: 'read', ids: [id], context: formatDot(dot), dot };
   }
 
@@ -175,7 +177,7 @@ export class ChangingKey {
     }));
   }
 
-  /** Finds plain writes that were returned together, or beside an earlier sibling that they had replaced. */
+  /** Finds reads that returned two plain writes together, or a plain write together with an earlier sibling that it had replaced. */
   #shownTogether(): readonly string[] {
     return this.#shown.flatMap(({ ids, sinceMs }) => {
       const shown = this.#writes.filter(({ id }) => ids.includes(id));
@@ -216,7 +218,7 @@ export class ChangingKey {
     });
   }
 
-  /** Values that must be absent, each with the reason. */
+  /** Returns the ids of the values that must be absent, each with the reason. */
   #mustBeGone(sinceMs: number): ReadonlyMap<number, string> {
     const stored = this.#writes.filter(({ end }) => end === 'stored');
     const before = this.#writes.filter(
@@ -242,7 +244,7 @@ export class ChangingKey {
   }
 }
 
-/** Whether a dot is known to be later than another. */
+/** Whether both version ids are known and `dot` is later than `than`. */
 function isLater(dot: Dot | undefined, than: Dot | undefined): boolean {
   return dot !== undefined && than !== undefined && compareDots(dot, than) > 0;
 }

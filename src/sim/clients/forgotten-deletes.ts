@@ -1,10 +1,10 @@
 /**
- * Explains reads that found neither a value nor a tombstone, which happens once tombstone GC has purged the tombstone.
+ * Accounts for reads that found neither a value nor a tombstone, which happens once tombstone GC has purged the tombstone.
  *
- * If the key was known to have a version before, such a read is treated as having seen a delete. If the newest version known when the read
- * began is a delete, that delete is used. Otherwise the earliest later delete that may have taken effect is used. The read is dropped from
- * the history if no client learned the timestamp of that delete, or if Paxos may have applied a late, unacknowledged delete (see
- * `mayBeDeletedLate`). If no delete explains the read, it stays unchanged, so that the checkers report it.
+ * If the key was already known to have a version, such a read is treated as having seen a delete. That delete is the newest version known
+ * when the read began, if that version is a delete. Otherwise it is the earliest subsequent delete that may have taken effect. The read is
+ * dropped from the history if no client learned the timestamp of that delete, or if Paxos may have applied a late, unacknowledged delete
+ * (see `mayBeDeletedLate`). If no delete explains the read, it stays unchanged, so that the checkers report it.
  */
 
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
@@ -21,8 +21,8 @@ import {
 } from './history.ts';
 
 /**
- * Returns the operations in the same order, with such reads attributed to deletes. `others` are operations of other clients: they may
- * contain the delete, but their results do not count as known versions.
+ * Returns the operations in the same order, with each read of a purged tombstone attributed to a delete. `others` are the operations of
+ * other clients. They may include the delete, but their results do not count as known versions.
  */
 export function withForgottenDeletes<Kind extends Operation>(
   operations: readonly Kind[],
@@ -60,7 +60,7 @@ function isOfNothing(operation: Operation): operation is ReadOperation {
   return !isWrite(operation) && outcome?.kind === 'missing' && outcome.digest === undefined;
 }
 
-/** Whether an operation showed a tombstone, or a value that expires. */
+/** Whether an operation wrote or read a tombstone or a value with an expiry time. */
 export function showsDelete(operation: Operation): boolean {
   if (isWrite(operation)) return operation.kind === 'delete' || (operation.expiresAtMs ?? 0) > 0;
   const outcome = operation.end?.outcome;
@@ -80,9 +80,9 @@ function isUnstampedDelete(write: Operation, read: Operation): boolean {
 }
 
 /**
- * Whether a late, unacknowledged delete may have removed the version `shown`. That is possible if no client wrote `shown`: it may then be
- * an older value that Paxos rewrote with its ballot as the timestamp. The delete still wins if it is later than every acknowledged write
- * older than that ballot.
+ * Whether a late, unacknowledged delete may have removed the version `shown`. That is possible if no client's write has this version id.
+ * `shown` may then be an older value that Paxos rewrote with a ballot as its timestamp. A delete older than the ballot still wins, provided
+ * that it is later than every acknowledged write before the ballot.
  */
 function mayBeDeletedLate(shown: Dot, read: Operation, operations: readonly Operation[]): boolean {
   const isWritten = operations.some((write) => compareDots(mintedDot(write) ?? noDot, shown) === 0);

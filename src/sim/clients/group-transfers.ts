@@ -1,7 +1,7 @@
 /**
  * Clients that transfer amounts between the accounts of a bank, through any node. Each transfer is one transaction that updates two
- * accounts and appends to a log. The log sometimes moves to another key, and other keys are created, deleted and expire. The keys of a bank
- * are in one key group, in several groups, or in no group.
+ * accounts and appends to a log. The log is sometimes renamed, and unrelated keys are created, deleted and left to expire. The keys of a
+ * bank are in one key group (keys that share a `{hash tag}`), in several groups, or in no group.
  *
  * A read-only transaction on the log and the accounts checks the invariant: every balance follows from the transfers in the log. If it
  * holds, each transfer took effect exactly once, and no client saw a partial transaction.
@@ -107,7 +107,7 @@ export class Transfers {
     const halves = this.#seen.flatMap(({ id, key, seen: { list, amounts } }) => {
       const expected = amountsAfter(list);
       if (amounts.every((amount, account) => amount === expected[account])) return [];
-      const message = `#${id} saw the amounts ${amounts.join(' ')} after [${list.join(' ')}], which leave ${expected.join(' ')}`;
+      const message = `#${id} saw the balances ${amounts.join(' ')} after the transfers [${list.join(' ')}]; expected ${expected.join(' ')}`;
       return [{ guarantee: 'nobody-sees-half-a-change', key, message }];
     });
     return [...changesFormOneLine(this.operations), ...halves];
@@ -132,7 +132,7 @@ export class TransferClient {
     this.#agreeing = new AgreeingClient(options, random);
   }
 
-  /** Makes a random request to a random bank. */
+  /** Sends a random request to a random bank. */
   async step(): Promise<void> {
     const group = this.#random.pick(transferGroups);
     const kind = this.#random.below(8);
@@ -146,7 +146,7 @@ export class TransferClient {
     if (!isDone) await this.#options.world.sleep(this.#random.between(1, triedAgainMicrosMax));
   }
 
-  /** Moves an amount; resolves to whether the transfer certainly took place. */
+  /** Performs one transfer. Resolves to true if it definitely took effect. */
   async transfer(group: Group): Promise<boolean> {
     const operation = this.#notes.begin(group, 'append');
     const decide: ChangeTogetherRequest<Seen>['decide'] = (held, _, dot) =>
@@ -165,7 +165,7 @@ export class TransferClient {
     const outcome = await this.#agreeing.client.call(
       this.#random.pick(this.#options.cluster.nodes),
       async (api) => {
-        // Before the cluster has raised its compatibility level, these keys are in no group.
+        // Key groups are unavailable until the cluster has raised its compatibility level.
         if (!areTogether(api)) return { kind: 'not-sent' } as const;
         const read = await api.readTogether(this.#keysFor(group));
         if (read.kind !== 'read') return read;
@@ -179,14 +179,14 @@ export class TransferClient {
     return true;
   }
 
-  /** Some transactions declare all their keys in advance, and others discover keys while they run. */
+  /** Picks the keys that a transaction declares in advance. It discovers the remaining keys while it runs. */
   #keysFor(group: Group): Pick<ChangeTogetherRequest<never>, 'key' | 'keys'> {
     const keys = wantedKeys(group);
     const count = this.#random.below(2) === 0 ? 0 : this.#random.below(keys.length + 1);
     return { key: keyIn(group, 'log'), keys: keys.slice(0, count) };
   }
 
-  /** Creates and deletes other keys of the group, some with an expiry. */
+  /** Writes or deletes an unrelated key in the bank's key group. Some of the writes have an expiry. */
   async #disturb(group: Group): Promise<void> {
     const key = keyIn(group, `other ${this.#random.below(20)}`);
     const value = encoder.encode('x'.repeat(this.#random.below(100)));
@@ -200,7 +200,7 @@ export class TransferClient {
   }
 }
 
-/** Before the cluster has raised its compatibility level, no key is in a group. */
+/** Whether key groups are enabled on this node. They are enabled once the cluster has raised its compatibility level. */
 function areTogether(api: NodeApi): boolean {
   return api.groupOf(keyIn('{bank}', 'log')) !== undefined;
 }
@@ -216,7 +216,7 @@ function wantedKeys(group: Group): readonly Uint8Array[] {
   return names.map((name) => keyIn(group, name));
 }
 
-/** The two accounts of a transfer, and its amount. */
+/** Derives a transfer's two accounts and its amount from its id. */
 function partsOf(id: number): { readonly from: number; readonly to: number; readonly amount: number } {
   const from = id % accounts;
   return { from, to: (from + 1 + (id % (accounts - 1))) % accounts, amount: 1 + (id % 9) };

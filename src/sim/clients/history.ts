@@ -1,14 +1,15 @@
 /**
  * The history of client operations and their outcomes, which the checkers verify.
  *
- * An operation without a reply is indeterminate: it may have taken effect, or may do so later. After `not-sent` or a refusal it never will.
+ * An operation without a reply is indeterminate: it may have taken effect, or may do so later. An operation that was refused or not sent
+ * never takes effect.
  */
 
 import type { NodeId } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 
-/** No reply: `lost` if the node may have received the request, `not-sent` if it did not. */
+/** The outcome of a request without a reply: `lost` if the node may have received the request, `not-sent` if it did not. */
 export type NoAnswer = { readonly kind: 'lost' } | { readonly kind: 'not-sent' };
 
 interface OperationBase {
@@ -23,16 +24,16 @@ export interface WriteOperation extends OperationBase {
   readonly kind: 'put' | 'delete';
   /** Length of the value; 0 for a delete. */
   readonly valueBytes: number;
-  /** The version that the client said it had seen. */
+  /** The causal context that the client sent: the id of a version that it had seen. */
   readonly context: Dot | undefined;
-  /** Wall milliseconds from which the value counts as deleted; 0 or missing means never. */
+  /** The expiry time (wall ms); 0 or absent if the value never expires. */
   readonly expiresAtMs?: number;
   end: { readonly micros: number; readonly outcome: WriteOutcome | NoAnswer } | undefined;
 }
 
 export interface ReadOperation extends OperationBase {
   readonly kind: 'get';
-  /** The node's time when the read arrived and when it was answered; undefined if the node's clock jumped in between. */
+  /** The node's wall-clock time when the read arrived and when it was answered; undefined if the node's clock jumped in between. */
   wallMs?: { readonly from: number; readonly to: number };
   end: { readonly micros: number; readonly outcome: ReadOutcome | NoAnswer } | undefined;
 }
@@ -67,7 +68,7 @@ export function acknowledgedDot(operation: Operation): Dot | undefined {
   return operation.end.outcome.dot;
 }
 
-/** The dot of a write, acknowledged or not; undefined if none is known. */
+/** The dot (version id) of a write, acknowledged or not; undefined if it is unknown. */
 export function mintedDot(operation: Operation): Dot | undefined {
   if (!isWrite(operation)) return undefined;
   const outcome = operation.end?.outcome;

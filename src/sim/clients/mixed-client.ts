@@ -1,6 +1,6 @@
 /**
- * Sends the requests of the mixed workload as Redis commands or plain HTTP-style writes, and records them
- * (`mixed-history.ts`). It reaches nodes through `MixedCluster`, which may be simulated or real.
+ * Sends the requests of the mixed workload, as Redis commands or as plain writes (blind writes without Paxos, as over HTTP). Records them
+ * in a history (`mixed-history.ts`). It reaches nodes through `MixedCluster`, which may be simulated or real.
  */
 
 import type { QuorumSettings } from '../../core/config.ts';
@@ -10,7 +10,7 @@ import type { LockGrant, MixedOperation } from './mixed-history.ts';
 type Outcome = MixedOperation['outcome'];
 type Commands = readonly (readonly string[])[];
 
-/** A cluster as its clients see it. Each request goes to some node, and is never sent again. */
+/** A cluster as its clients see it. Each request goes to an arbitrary node and is never retried. */
 export interface MixedCluster {
   readonly quorum: QuorumSettings;
   /** Whether hints may count towards R and W: the quorum is sloppy, and there are more nodes than N. */
@@ -18,13 +18,13 @@ export interface MixedCluster {
   readonly nowMicros: () => number;
   readonly sleep: (micros: number) => Promise<unknown>;
   /**
-   * Sends Redis commands over one connection, and resolves to the last reply: null, a number, a text, an array, or
-   * `{ error }`. A lost connection is the error `UNKNOWN`.
+   * Sends Redis commands over one connection and resolves to the last reply: null, a number, a string, an array or `{ error }`. A lost
+   * connection is reported as the error `UNKNOWN`.
    */
   readonly redis: (commands: Commands) => Promise<unknown>;
-  /** A plain write at `w=1`; without a value, a delete. */
+  /** Sends a plain write with `w=1`, or a delete if `value` is undefined. */
   readonly writeAtOne: (key: string, value: string | undefined) => Promise<Outcome>;
-  /** Called with each finished operation, and the name of its request. */
+  /** Called with each finished operation and the name of its request. */
   readonly onOperation?: (operation: MixedOperation, request: RequestName) => void;
 }
 
@@ -41,10 +41,10 @@ type Effect = Pick<MixedOperation, 'kind' | 'seen'> & { readonly isUncertain?: b
 
 interface RedisRequest {
   readonly commands: (words: Arguments) => Commands;
-  /** What the request may do to its key, and to the other key if it has two. */
+  /** The kind of operation that the request may perform on each of its one or two keys. */
   readonly kinds: readonly MixedOperation['kind'][];
   readonly hasTtl?: true;
-  /** What the request did, if its reply reveals more than `kinds`. */
+  /** Derives the request's actual effects from its reply. Absent if the reply reveals no more than `kinds`. */
   readonly effects?: (reply: unknown) => readonly Effect[];
 }
 
@@ -65,7 +65,7 @@ const redisRequests = {
   unlink: {
     commands: ({ key }) => [['UNLINK', key]],
     kinds: ['delete'],
-    // UNLINK reads first, and need not write if it finds no value.
+    // UNLINK reads the key first, and may skip the write if the key has no value.
     effects: (reply) => [{ kind: 'delete', isUncertain: reply === 0 }],
   },
   del: {
@@ -133,13 +133,13 @@ export interface MixedRequest {
   readonly key: string;
   /** The second key of a transaction or a script. */
   readonly other?: string;
-  /** For requests that set a TTL. */
+  /** The TTL, used only by requests that set one. */
   readonly ttlMs?: number;
   readonly isSettled?: boolean;
 }
 
 export class MixedClient {
-  /** In the order in which they finished. */
+  /** The finished operations, in order of completion. */
   readonly operations: MixedOperation[] = [];
   readonly grants: LockGrant[] = [];
   readonly cluster: MixedCluster;
@@ -149,7 +149,7 @@ export class MixedClient {
     this.cluster = cluster;
   }
 
-  /** Sends a request and records it. Any number may be in flight. */
+  /** Sends a request and records it. Calls may run concurrently. */
   async send({ name, key, other = key, ttlMs, isSettled }: MixedRequest): Promise<Outcome> {
     const { cluster } = this;
     const id = this.#lastId + 1;
@@ -202,7 +202,7 @@ export class MixedClient {
     return isSloppy && (kind === 'set' || kind === 'delete');
   }
 
-  /** Tries to take a lock once. Half of the holders release it with a script, and the others let it expire. */
+  /** Makes one attempt to acquire a lock. On success, either releases it later with a script or lets it expire, with equal probability. */
   async lock(key: string, ttlMs: number, random: SimRandom): Promise<void> {
     const { cluster } = this;
     const id = ++this.#lastId;
@@ -217,13 +217,16 @@ export class MixedClient {
   }
 }
 
-/** Every error but `UNKNOWN` means that nothing was done. */
+/** Classifies a reply. Every error except `UNKNOWN` means that the request had no effect. */
 function outcomeOf(reply: unknown): Outcome {
   if (typeof reply !== 'object' || reply === null || !('error' in reply)) return 'acknowledged';
   return String(reply.error).startsWith('UNKNOWN') ? 'unknown' : 'refused';
 }
 
-/** A reply that is not a list is recorded as a list with an impossible id, which the checker reports. */
+/**
+ * Returns the effect of an operation that observed `value`. A malformed value is recorded as a list with the invalid id 0, which the
+ * checker reports.
+ */
 function saw(kind: Effect['kind'], value: unknown): Effect {
   if (value === null) return { kind, seen: [] };
   const isList = typeof value === 'string' && /^(?:\d+,)+$/.test(value);

@@ -2,7 +2,7 @@
  * Schedules the requests of the mixed workload (`mixed-client.ts`).
  *
  * A lost write is detectable only until the next write hides it. So there are many keys with few requests each, and each key uses its own
- * random subset of the request kinds. Requests come in bursts, within which some are concurrent and some sequential.
+ * random subset of the request kinds. Requests are sent in bursts that mix concurrent and sequential requests.
  */
 
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -16,9 +16,12 @@ export interface MixedWorkload {
 
 const burstsMax = 2;
 const writesPerBurstMax = 2;
-/** Each key uses one kind of plain write, one kind of delete, and up to this many other request kinds. */
+/** Each key uses one kind of blind write, one kind of delete, and up to this many other request kinds. */
 const furtherKindsMax = 3;
-/** Upper bounds for the pause between the requests of a burst, chosen to match round trips on fast and slow networks, and clock skew. */
+/**
+ * Upper bounds for the pause between the requests of a burst; each pause picks one at random. They span the round-trip times of fast and
+ * slow networks, and typical clock skew.
+ */
 const gapsMicros = [1_000, 10_000, 100_000, 1_000_000];
 const lookAfterMicrosMax = 1_000_000;
 const rushMicros = 1_000_000;
@@ -31,8 +34,8 @@ const settledTriesMax = 10;
 const settledPauseMicros = 300_000;
 
 /**
- * Sends all requests on the keys, and resolves after the last answer. Half of the keys get a burst soon after
- * `rushAfterMicros`, such as the moment at which a node returns.
+ * Sends all requests for the keys and resolves after the last reply. If `rushAfterMicros` is set, half of the keys get an extra burst soon
+ * after that delay. Use it to target an event such as a node's restart.
  */
 export async function sendMixedRequests(
   client: MixedClient,
@@ -46,7 +49,7 @@ export async function sendMixedRequests(
     if (rushAfterMicros !== undefined && random.below(2) === 0) {
       moments.push(rushAfterMicros + random.below(rushMicros));
     }
-    // Most keys begin with a plain write, outside consensus.
+    // For most keys, the first request is a blind write, which bypasses Paxos.
     return [
       user.send(random.below(4) === 0 ? 'append' : 'set'),
       ...moments.map((micros) => user.burst(micros)),
@@ -55,7 +58,7 @@ export async function sendMixedRequests(
   await Promise.all(bursts);
 }
 
-/** The requests on one key. */
+/** Generates and sends the requests for one key. */
 class KeyUser {
   readonly #client: MixedClient;
   readonly #key: string;
@@ -107,7 +110,7 @@ class KeyUser {
   }
 }
 
-/** Lets clients contend for each key as a lock. These keys must get no other writes. */
+/** Runs clients that contend for each key as a lock. Nothing else may write these keys. */
 export async function contendForLocks(client: MixedClient, workload: MixedWorkload): Promise<void> {
   const { sleep, nowMicros } = client.cluster;
   const endMicros = nowMicros() + workload.durationMicros;
@@ -128,8 +131,8 @@ export async function contendForLocks(client: MixedClient, workload: MixedWorklo
 }
 
 /**
- * Reads each key twice: with a quorum read, and through Paxos. Call it once all hints are delivered and all replicas are equal. Resolves to
- * the keys that could not be read.
+ * Reads each key twice: with a quorum read and through Paxos. Call it once all hints have been delivered and all replicas have converged.
+ * Resolves to the keys that could not be read.
  */
 export async function readSettled(client: MixedClient, keys: readonly string[]): Promise<string[]> {
   const unread: string[] = [];

@@ -12,14 +12,14 @@ export interface GroupNaming {
   readonly world: World;
   readonly cluster: SimCluster;
   readonly random: SimRandom;
-  /** The group is added before this time. */
+  /** The operator waits a random delay, up to this long, before adding the group. */
   readonly withinMicros: number;
-  /** Whether the cluster creates default key groups automatically. If so, the operator waits for them first. */
+  /** Whether the cluster creates default key groups automatically. If so, the operator waits until those exist. */
   readonly hasFirst: boolean;
   readonly isOver: () => boolean;
 }
 
-/** Resolves once a node has the group, or the run is over. */
+/** Adds the key group `name`, retrying on failure. Resolves once a node's settings include the group, or the run is over. */
 export async function nameGroup(
   name: string,
   { world, cluster, random, withinMicros, hasFirst, isOver }: GroupNaming,
@@ -35,7 +35,7 @@ export async function nameGroup(
         () => world.sometimes.count('groups.named'),
         (error: unknown) => world.note(`refused: ${errorMessageOf(error)}`),
       );
-      // A node that dies never answers.
+      // Use a timeout, because the call never settles if the node crashes.
       await Promise.race([naming, world.sleep(answerWithinMicros)]);
     }
     await world.sleep(triedAgainMicros);

@@ -1,4 +1,6 @@
-/** Clients in one of several regions: some wait until their write is replicated to another region, and some run transactions. */
+/**
+ * The clients of one region in a multi-region run. Some wait until their write is replicated to another region, and some run transactions.
+ */
 
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -19,7 +21,7 @@ export interface RegionClientsOptions {
 }
 
 export class RegionClients {
-  /** Writes that were confirmed in another region, and so must survive the loss of their own region. */
+  /** Writes that were confirmed as replicated to another region, and so must survive the loss of their own region. */
   readonly reached = new Set<Operation>();
   readonly #options: RegionClientsOptions;
   readonly #client: SimClient;
@@ -29,7 +31,7 @@ export class RegionClients {
     this.#client = new SimClient({ ...options, random: options.random.fork('travel') });
   }
 
-  /** Makes some writes, and waits after each until another region has it. */
+  /** Performs `writes` writes, and waits after each until it has been replicated to another region. */
   async writeInBoth(writes: number): Promise<void> {
     const { world, cluster, keys } = this.#options;
     const random = this.#options.random.fork('writes');
@@ -48,7 +50,7 @@ export class RegionClients {
     }
   }
 
-  /** Makes some atomic updates of one or two keys, which leave Paxos promises and write intents behind. */
+  /** Performs `changes` atomic updates of one or two keys, to leave Paxos promises and write intents on the nodes. */
   async changeKeys(changes: number): Promise<void> {
     const { world, cluster, keys } = this.#options;
     const random = this.#options.random.fork('changes');

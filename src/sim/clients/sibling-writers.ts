@@ -1,8 +1,9 @@
 /**
- * Clients that write one key that keeps siblings, through any node: they make read-modify-writes, blind writes and deletes.
+ * Clients that write one key with siblings enabled (concurrent values are all kept), through any node. They perform read-modify-writes,
+ * blind writes and deletes.
  *
- * At the end every acknowledged write must be there, unless a later writer had read it. Writes that an acknowledged write replaced must be
- * gone.
+ * At the end, every acknowledged write must be present, unless a later writer had read it. Values that an acknowledged write replaced must
+ * be absent.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -24,7 +25,7 @@ const key = new TextEncoder().encode(keyText);
 
 interface Write {
   readonly id: number;
-  /** The writes that this write's client had read, and that it therefore replaces. */
+  /** The ids of the values that the client read before this write, which the write therefore replaces. */
   readonly replaces: readonly number[];
   readonly isDelete: boolean;
   isAcknowledged: boolean;
@@ -79,13 +80,13 @@ export class SiblingWrites {
     return messages.map((message) => ({ guarantee: 'siblings-stay', key: keyText, message }));
   }
 
-  /** The writes that each replica holds. */
+  /** Returns the ids of the writes that each replica stores. */
   async #held(): Promise<ReadonlyMap<string, readonly number[]>> {
     const held = new Map<string, readonly number[]>();
     for (const { id, api } of this.#run.cluster.nodes) {
       if (api?.placementOf(key).owners.includes(api.id) !== true) continue;
       const record = await api.local.get(key).catch((error: unknown) => {
-        // The corruption was undetected until now, and this read is what triggers the repair.
+        // This read is the first to detect the corruption, so the copy has not been repaired yet. Skip it.
         if (errorCodeOf(error) === 'RECORD_CORRUPT') return 'damaged' as const;
         throw error;
       });
@@ -109,7 +110,7 @@ export class SiblingWriter {
     this.#client = new SimClient({ ...run, random: random.fork('travel') });
   }
 
-  /** Writes once: without reading, or on top of the versions that it reads. */
+  /** Performs one blind write, read-modify-write or delete. */
   async step(): Promise<void> {
     const choice = this.#random.below(8);
     if (choice < 2) await this.#write([], undefined, false);
@@ -122,7 +123,7 @@ export class SiblingWriter {
     return outcome?.kind === 'found' ? outcome.siblings.map(({ value }) => idOf(value)) : undefined;
   }
 
-  /** Reads, and a little later replaces or deletes the versions that it has read. */
+  /** Reads the key, and shortly afterwards replaces or deletes the versions that it read. */
   async #change(isDelete: boolean): Promise<void> {
     const { world, plan } = this.#run;
     const outcome = await this.#read();

@@ -1,8 +1,8 @@
 /**
- * A client of the simulated cluster. Its requests take time to travel, and answers may be lost.
+ * A client of the simulated cluster. Its requests have network latency, and replies may be lost.
  *
- * Its connection is TCP, so a request is executed at most once. If the node dies or the client times out, the outcome is unknown. The
- * client then closes the connection; a paused node sees the request first, and then the close.
+ * It models a TCP connection, so a request is executed at most once. If the node crashes or the client times out, the outcome is unknown.
+ * The client then closes the connection. A paused node that resumes sees the request first, and then the close.
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -16,17 +16,17 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { uniqueValue } from './unique-value.ts';
 
-/** Longer than any node takes to answer, except one that is paused or cut off. */
+/** The default client timeout. It is longer than any node takes to reply, unless the node is paused or partitioned. */
 const usualTimeoutMicros = 8_000_000;
 const travelMicrosMax = 300;
-/** A client notices that its node died within this time. */
+/** The maximum time that a client takes to notice that its node has crashed. */
 const noticeMicrosMax = 200_000;
-/** If a clock gains or loses more than this during a read, it has jumped. Drift is smaller. */
+/** A clock that gains or loses more than this during a read is considered to have jumped. Drift alone stays below this threshold. */
 const jumpMs = 10;
 
 /**
- * If `together` is set, the request is batched with other requests. A batched request uses the cluster's settings, so it can't have options
- * of its own.
+ * If `together` is set, the request is batched with other requests. A batched request uses the cluster's settings, so it cannot have
+ * per-request options.
  */
 export interface TogetherOption {
   readonly together?: SimGathering | undefined;
@@ -44,7 +44,6 @@ export class SimClient {
     readonly world: World;
     readonly history: History;
     readonly random: SimRandom;
-    /** The client's timeout. */
     readonly timeoutMicros?: number | undefined;
   }) {
     this.#world = options.world;
@@ -131,7 +130,7 @@ export class SimClient {
   }
 
   /**
-   * Sends a request to a node and waits for the answer. The promise settles even if the node dies, and nothing is added to the history.
+   * Sends a request to a node and waits for the reply, without recording it in the history. The promise settles even if the node crashes.
    * `client` is the connection as the node sees it.
    */
   call<Outcome extends { readonly kind: string }>(
@@ -161,7 +160,7 @@ export class SimClient {
         });
         scope.enter(() => {
           request(api, connection).then((outcome) => {
-            // If the process is dead, its code may still compute an answer, but must not deliver it.
+            // The code of a crashed process may still compute a reply, but the reply must not be delivered.
             if (scope.isAlive) scheduler.after(this.#travelMicros(), () => settle(outcome));
           }, reject);
         });

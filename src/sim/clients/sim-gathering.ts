@@ -1,7 +1,7 @@
 /**
- * Batches requests that reach a node within a short time, as pipelined connections do.
+ * Batches requests that reach a node within a short window, to simulate a pipelined connection.
  *
- * A batch belongs to one incarnation of the node. If that process dies, the clients get no reply.
+ * A batch belongs to one incarnation of the node. If that process crashes, the clients get no reply.
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -16,7 +16,9 @@ import {
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 
-/** Roughly the time within which the requests of one pipeline arrive. The simulation delivers each request separately. */
+/**
+ * The batching window: roughly the time that all requests of one pipeline take to arrive, since the simulation delivers them separately.
+ */
 const windowMicros = 300;
 
 interface Gathered {

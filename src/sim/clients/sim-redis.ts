@@ -1,4 +1,4 @@
-/** The Redis frontends of simulated nodes. Commands and Lua scripts run as they do behind a connection, without sockets. */
+/** The Redis frontends of simulated nodes. Commands and Lua scripts run as they would for a real connection, but without sockets. */
 
 import { Access } from '../../frontends/access/access.ts';
 import { keysOf } from '../../frontends/redis/command.ts';
@@ -22,14 +22,14 @@ const observer = { log: () => {}, count: () => {} };
 
 export class SimRedis {
   readonly #world: World;
-  /** The frontend of each node, for as long as the node lives. */
+  /** The frontend of each running node. A restarted node gets a new frontend. */
   readonly #servers = new WeakMap<NodeApi, ServerView>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** A new session at a node, whose process is `scope`. */
+  /** Opens a session on `node`. `scope` is the node's simulated process. */
   sessionAt(node: NodeApi, scope: ProcessScope): Session {
     const server = this.#servers.get(node) ?? this.#createServer(node, scope);
     this.#servers.set(node, server);
@@ -80,7 +80,7 @@ export async function runWords(session: Session, words: readonly Buffer[]): Prom
   }
 }
 
-/** Runs commands one after the other, and resolves to the last reply in the form of `jsonOfReply`. */
+/** Runs commands sequentially and resolves to the last reply, converted by `jsonOfReply`. */
 export async function runCommands(
   session: Session,
   commands: readonly (readonly string[])[],

@@ -1,12 +1,11 @@
 /**
- * Values that name their writer. No two operations write the same bytes, and a torn or mixed value is
+ * Generates values that identify the operation that wrote them. No two operations write the same bytes, and a torn or mixed value is
  * recognised.
  *
- *   "<operation id>/<length>/" followed by bytes drawn from a generator that the id seeds
+ *   "<operation id>/<length>/" followed by pseudo-random bytes seeded by the id
  *
- * The id is mixed before it seeds the generator. If the bytes were a mere sum of id and position, two ids a
- * multiple of 256 apart would have the same bytes after the name, and one flipped digit would name another
- * writer.
+ * The id is hashed before it is used as the seed. If each byte were simply id + position, ids that differ by a multiple of 256 would
+ * produce the same payload. One corrupted digit in the header could then yield another operation's valid value.
  */
 
 /** Minimum length of a value: enough for its id and length. */
@@ -19,7 +18,7 @@ export function uniqueValue(id: number, length: number): Uint8Array {
   for (let index = 0; index < name.length; index++) bytes[index] = name.charCodeAt(index);
   let state = mixed(id);
   for (let index = name.length; index < length; index++) {
-    // The linear congruential generator of Numerical Recipes; its top byte is its best.
+    // The linear congruential generator from Numerical Recipes. Use the top byte, since the low bits are less random.
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
     bytes[index] = state >>> 24;
   }
@@ -33,7 +32,7 @@ function mixed(id: number): number {
   return (bits ^ (bits >>> 16)) >>> 0;
 }
 
-/** The operation that wrote exactly these bytes; undefined if no operation writes them. */
+/** Returns the id of the operation whose value is exactly `bytes`; undefined if `bytes` is not a valid generated value. */
 export function writerOf(bytes: Uint8Array): number | undefined {
   const name = String.fromCharCode(...bytes.subarray(0, uniqueValueBytesMin));
   const match = /^(\d+)\/(\d+)\//.exec(name);

@@ -11,19 +11,19 @@ import type { World } from '../kernel/simulation.ts';
 import type { Workload } from '../plans/swarm-plan.ts';
 import { ZipfKeys } from './zipf-keys.ts';
 
-/** How close to the expiry time, before or after, a client reads to see a value expire. */
+/** A read that tests expiry is sent within this time before or after the value expires. */
 const aroundExpiryMicros = 20_000;
 /** Longest time that a client waits for an expiry. */
 const expiryWaitMicrosMax = 1_000_000;
 
-/** Timeouts of impatient clients, shorter than the pauses of nodes. */
+/** The range of timeouts for clients with `areImpatient`. These timeouts are shorter than the injected process pauses. */
 export const impatientMicrosMin = 100_000;
 const impatientMicrosMax = 1_000_000;
 
 /** The maximum number of requests in one pipeline. */
 const pipelineMax = 12;
 
-/** The maximum number of requests that all clients together have in flight. */
+/** The maximum number of requests in flight across all clients. */
 export function requestsAtOnceMax({ clients, pipelinePerMillion }: Workload): number {
   return pipelinePerMillion > 0 ? clients * pipelineMax : clients;
 }
@@ -37,7 +37,7 @@ export function keyNames({ keys }: Workload): string[] {
   return Array.from({ length: keys }, (_, index) => keyName(index));
 }
 
-/** Runs all clients; resolves once each has done its operations. */
+/** Runs all clients; resolves once each has completed its operations. */
 export async function runWorkload(options: {
   readonly world: World;
   readonly cluster: SimCluster;
@@ -109,9 +109,7 @@ async function runClient(
   }
 }
 
-/**
- * Sends several puts and gets of different keys to one node, waits for all, and returns how many there were.
- */
+/** Sends a pipeline of puts and gets for distinct keys to one node. Waits for all replies and returns the number of requests. */
 async function runPipeline(options: {
   readonly cluster: SimCluster;
   readonly workload: Workload;
@@ -135,7 +133,7 @@ async function runPipeline(options: {
   return operations.length;
 }
 
-/** Now and then a client reads a value shortly before or after it expires. */
+/** Occasionally reads a value shortly before or after it expires. */
 async function watchExpiry(
   { world, cluster }: { readonly world: World; readonly cluster: SimCluster },
   client: SimClient,

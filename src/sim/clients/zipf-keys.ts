@@ -1,13 +1,13 @@
 /**
- * Draws keys with the skew of the plan: the i-th key is chosen i^exponent times less often than the first
- * (Zipf's law, as in YCSB: Cooper et al. 2010). With exponent 0 all keys are equally likely.
+ * Draws keys from a Zipf distribution, as in YCSB (Cooper et al. 2010): the i-th key is chosen i^exponent times less often than the first.
+ * With exponent 0 all keys are equally likely.
  *
- * Weights are whole numbers, so every machine draws the same keys.
+ * Weights are integers, so the draws are identical on every platform.
  */
 
 import type { SimRandom } from '../kernel/sim-random.ts';
 
-/** The weight of the first key. With the maximum number of keys that a plan may have, the sum of all weights stays below 2^32. */
+/** The weight of the first key. It is small enough that the sum of all weights stays below 2^32 for the largest allowed key count. */
 const firstWeight = 1 << 14;
 
 export class ZipfKeys {

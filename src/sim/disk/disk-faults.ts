@@ -1,4 +1,4 @@
-/** The planned faults of a simulated disk: the operations that fail next, and their errors. */
+/** Fault injection for a simulated disk: which upcoming operations fail, and with which errors. */
 
 import { StoreError, type ErrorCode } from '../../core/errors.ts';
 
@@ -20,13 +20,13 @@ export type DiskOperation =
 
 export interface PlannedFault {
   readonly operation: DiskOperation;
-  /** Only for paths that contain this text. */
+  /** If set, the fault applies only to paths that contain this substring. */
   readonly pathIncludes?: string;
-  /** Only while this returns true. */
+  /** If set, the fault applies only while this function returns true. */
   readonly onlyWhile?: () => boolean;
   /** How many operations fail; 1 by default. With `Infinity` the disk stays broken. */
   readonly times?: number;
-  /** The operation's own `DISK_…_FAILED` by default. */
+  /** The error code; by default the `DISK_…_FAILED` code that matches the operation. */
   readonly code?: ErrorCode;
   /** How many bytes of a failing write still reach the file; 0 by default. */
   readonly bytesWritten?: number;
@@ -48,7 +48,7 @@ export interface InjectedFailure {
 export class DiskFaults {
   readonly #planned: { readonly fault: PlannedFault; left: number }[] = [];
 
-  /** Plans a failure; the returned function cancels it. */
+  /** Schedules a fault; the returned function cancels it. */
   failNext(fault: PlannedFault): () => void {
     const entry = { fault, left: fault.times ?? 1 };
     this.#planned.push(entry);
@@ -61,7 +61,7 @@ export class DiskFaults {
     this.#planned.length = 0;
   }
 
-  /** Uses up and returns the failure that is due for this operation, if any. */
+  /** Returns the failure to inject into this operation, if any, and decrements that fault's remaining count. */
   take(operation: DiskOperation, path: string): InjectedFailure | undefined {
     for (const [index, entry] of this.#planned.entries()) {
       const { fault } = entry;
@@ -80,7 +80,7 @@ export class DiskFaults {
   }
 }
 
-/** The error code of a failed operation. */
+/** The default error code for a failure of `operation`. */
 export function failureCodeOf(operation: DiskOperation): ErrorCode {
   switch (operation) {
     case 'read':

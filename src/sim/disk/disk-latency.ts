@@ -3,28 +3,28 @@
 import type { DiskOperation } from './disk-faults.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 
-/** Bounds in microseconds. */
+/** Latency bounds of a disk, in microseconds. */
 export interface DiskLatency {
   readonly operationMicrosMax: number;
   readonly syncMicrosMin: number;
   readonly syncMicrosMax: number;
 }
 
-/** Similar to measured disks: 0.2 to 0.4 ms for an fsync, sometimes more. */
+/** A typical disk, based on measurements: an fsync takes 0.2 to 0.4 ms, sometimes more. */
 export const ordinaryDisk: DiskLatency = {
   operationMicrosMax: 120,
   syncMicrosMin: 150,
   syncMicrosMax: 1_500,
 };
 
-/** A disk that is shared with a heavy load, or that is about to fail. */
+/** A disk that is under heavy load from other processes, or is about to fail. */
 export const slowDisk: DiskLatency = {
   operationMicrosMax: 20_000,
   syncMicrosMin: 5_000,
   syncMicrosMax: 800_000,
 };
 
-/** Draws the duration of an operation on this number of bytes. */
+/** Draws a random latency for an operation on `bytes` bytes. */
 export function latencyMicros(
   latency: DiskLatency,
   random: SimRandom,
@@ -34,6 +34,6 @@ export function latencyMicros(
   if (operation === 'sync' || operation === 'syncDirectory') {
     return random.skewed(latency.syncMicrosMin, latency.syncMicrosMax);
   }
-  // About a gigabyte a second, plus the fixed cost.
+  // A per-operation overhead, plus transfer time at about 1 GB/s.
   return 1 + random.below(latency.operationMicrosMax) + (bytes >>> 10);
 }

@@ -15,7 +15,7 @@ export class PagedBytes {
     return this.#length;
   }
 
-  /** Copies from `position` into `target`; returns the number of bytes. */
+  /** Copies bytes from `position` into `target`; returns the number of bytes copied. */
   read(target: Uint8Array, position: number): number {
     const end = Math.min(position + target.length, this.#length);
     let at = position;
@@ -54,14 +54,14 @@ export class PagedBytes {
     this.#length = length;
   }
 
-  /** The whole content, as a copy. */
+  /** Returns a copy of the whole content. */
   toBytes(): Uint8Array {
     const bytes = new Uint8Array(this.#length);
     this.read(bytes, 0);
     return bytes;
   }
 
-  /** Replaces the content by a copy of another one. */
+  /** Replaces the content with a copy of `other`. */
   copyFrom(other: PagedBytes): void {
     this.#length = other.#length;
     this.#pages = other.#pages.map((page) => page.slice());

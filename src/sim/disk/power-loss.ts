@@ -1,6 +1,6 @@
 /**
- * Records which data a power loss may destroy, just before it happens. The simulated disk knows the time of the log's oldest unsynced
- * write.
+ * Records, just before a power loss, which data it may destroy. That follows from the time of the log's oldest unsynced write, which the
+ * simulated disk tracks.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -9,9 +9,9 @@ import type { SimDisk } from './sim-disk.ts';
 export interface PowerLoss {
   readonly node: NodeId;
   readonly atMicros: number;
-  /** Data that was written to the log before this time was durable. */
+  /** All data written to the log before this time was durable when the power failed. */
   readonly durableToMicros: number;
-  /** When the process had begun to serve; undefined if no process served. */
+  /** When the process started serving; undefined if the node was not serving. */
   readonly servingSinceMicros: number | undefined;
 }
 

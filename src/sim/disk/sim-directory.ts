@@ -2,8 +2,8 @@
  * A simulated folder. It tracks both the entries that processes see and the entries that survive a power loss.
  *
  * When an entry is created, renamed, linked or removed, the change is durable after an fsync of the folder. Before that it may be lost or
- * kept. A rename within one folder is atomic. A rename between two folders is two changes, each durable with its own folder, because POSIX
- * guarantees no more.
+ * kept. A rename within one folder is atomic. A rename between two folders is two changes, and each becomes durable when its own folder is
+ * fsynced. POSIX guarantees no more.
  */
 
 import type { Random } from '../../ports/random.ts';
@@ -11,7 +11,7 @@ import type { SimInode, UnsyncedFate } from './sim-inode.ts';
 
 export type SimEntry = SimInode | SimDirectory;
 
-/** One atomic change of the entries. */
+/** One atomic change to a folder's entries. */
 interface EntryChange {
   readonly unset?: string;
   readonly set?: { readonly name: string; readonly entry: SimEntry };
@@ -60,7 +60,7 @@ export class SimDirectory {
     for (const change of this.#take(mark)) applyTo(this.#durable, change);
   }
 
-  /** Copies the durable content of this folder and all below it. `copied` preserves hard links. */
+  /** Recursively copies the durable content of this folder. `copied` maps each entry to its copy, so that hard links are preserved. */
   durableCopy(copied: Map<SimEntry, SimEntry>): SimDirectory {
     const copy = new SimDirectory();
     for (const [name, entry] of this.#durable) {
@@ -73,10 +73,7 @@ export class SimDirectory {
     return copy;
   }
 
-  /**
-   * Applies a crash to this folder and all below it. `visited` makes sure that a file with two names crashes
-   * only once.
-   */
+  /** Recursively applies a crash to this folder. `visited` ensures that a file with several hard links is processed only once. */
   crash(fate: UnsyncedFate, random: Random, visited: Set<SimEntry>): void {
     if (fate !== 'keep') {
       if (fate === 'tear') this.#tear(random);

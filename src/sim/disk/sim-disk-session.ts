@@ -17,11 +17,11 @@ export interface DiskSessionParts {
   readonly schedule: (operation: DiskOperation, bytes: number, complete: () => void) => void;
   readonly observe: (operation: DiskOperation, path: string, position: number, bytes: number) => void;
   readonly afterDeath: 'reject' | 'hang';
-  /** How many more bytes fit on the disk. */
+  /** Returns the free space on the disk, in bytes. */
   readonly roomBytes: () => number;
   /** Whether the fsync of a file succeeds without making anything durable. */
   readonly syncLies: (path: string) => boolean;
-  /** Counts the operation and returns its planned failure, if any. May kill this session. */
+  /** Counts the operation and returns the failure to inject into it, if any. May trigger a crash, which kills this session. */
   readonly admit: (operation: DiskOperation, path: string) => InjectedFailure | undefined;
 }
 
@@ -85,7 +85,10 @@ export class DiskSession implements Disk, FileSession {
       if (entry === undefined) throw new StoreError('DISK_NOT_FOUND', `${from}: no such file`);
       if (entry === replaced) return;
       if (replaced !== undefined && (replaced.kind !== entry.kind || !isReplaceable(replaced))) {
-        throw new StoreError('DISK_WRITE_FAILED', `${to}: is a folder that is in the way`);
+        throw new StoreError(
+          'DISK_WRITE_FAILED',
+          `${to}: cannot be replaced: it is a non-empty folder or of a different type`,
+        );
       }
       if (source.parent === target.parent) return source.parent.move(source.name, target.name, entry);
       target.parent.set(target.name, entry);
@@ -101,7 +104,7 @@ export class DiskSession implements Disk, FileSession {
       const target = this.#parts.namespace.locate(to);
       if (inode === undefined) throw new StoreError('DISK_NOT_FOUND', `${from}: no such file`);
       if (target.parent.get(target.name) !== undefined) {
-        throw new StoreError('DISK_WRITE_FAILED', `${to}: exists already`);
+        throw new StoreError('DISK_WRITE_FAILED', `${to}: already exists`);
       }
       target.parent.set(target.name, inode);
     };
@@ -133,7 +136,6 @@ export class DiskSession implements Disk, FileSession {
     });
   }
 
-  /** Files that are open. */
   get openFiles(): ReadonlySet<SimFile> {
     return this.#openFiles;
   }
@@ -142,12 +144,12 @@ export class DiskSession implements Disk, FileSession {
     this.#openFiles.delete(file);
   }
 
-  /** Runs one operation. Planned faults are checked now; the effect is applied at completion, or never if the session has died. */
+  /** Runs one operation. Injected faults are checked now. The effect is applied on completion, unless the session has crashed by then. */
   perform<Result>(step: DiskStep<Result>): Promise<Result> {
     return this.#run(step);
   }
 
-  /** Runs one operation at once. Throws its planned failure. */
+  /** Runs one operation synchronously. Throws if a fault is injected into it. */
   performSync<Result>(step: DiskStep<Result>): Result {
     if (!this.#alive) throw this.deadError(step.path);
     const failure = this.#parts.admit(step.operation, step.path);
@@ -161,7 +163,7 @@ export class DiskSession implements Disk, FileSession {
     return this.#alive;
   }
 
-  /** The result of a call after the crash. */
+  /** Handles a call made after the crash: rejects or never settles, depending on `afterDeath`. */
   async dead(path: string): Promise<never> {
     if (this.#parts.afterDeath === 'reject') throw this.deadError(path);
     return await new Promise<never>(() => undefined);

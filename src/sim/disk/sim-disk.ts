@@ -1,13 +1,14 @@
 /**
  * An in-memory disk that gives exactly POSIX's guarantees. Bytes are durable after an fsync of the file, names after an fsync of the
- * folder, and a crash drops or tears the rest.
+ * folder, and a crash drops unsynced data or leaves it partially written (torn).
  *
  * A write becomes visible, though not durable, when it completes, not when it is requested. This exposes code that fsyncs or reads without
- * awaiting its write. After `crash` all earlier files, locks and operations are dead: operations in flight never settle, and later
- * operations reject with `STORE_CLOSED`. Code that may still run after the crash, such as another async task of the same node, must use a
- * `session()`, which dies as a whole. Calls on the disk itself always go to the newest session.
+ * awaiting its write. After `crash` all existing file handles, locks and operations are invalid: operations in flight never settle, and
+ * later operations reject with `STORE_CLOSED`. Code that may still run after the crash, such as another async task of the same node, must
+ * use the handle from `session()`, which the crash invalidates. Calls on the disk itself always go to the newest session, and so keep
+ * working.
  *
- * Without `schedule` an operation takes one microtask, so plain tests need no scheduler.
+ * Without `schedule` an operation takes one microtask, so unit tests need no scheduler.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -20,46 +21,42 @@ import type { SimInode, UnsyncedFate } from './sim-inode.ts';
 import { SimNamespace } from './sim-namespace.ts';
 
 export interface SimDiskOptions {
-  /** Decides which unsynced data survives a torn crash. Without it, `tear` is refused. */
+  /** Decides which unsynced data survives a crash with `unsynced: 'tear'`. Such a crash throws if this option is absent. */
   readonly random?: Random;
-  /**
-   * When all files together exceed this number of bytes, writes fail with `DISK_FULL`. By default there is no
-   * limit.
-   */
+  /** The size of the disk. Writes that would exceed it fail with `DISK_FULL`. Unlimited by default. */
   readonly capacityBytes?: number;
-  /**
-   * Calls `complete` when an operation on this number of bytes is done. By default that takes one microtask.
-   */
+  /** Simulates latency: must call `complete` when the operation is to finish. By default an operation takes one microtask. */
   readonly schedule?: (operation: DiskOperation, bytes: number, complete: () => void) => void;
   /**
-   * What happens to calls on a session after its crash. `reject` (default) shows a test its mistake, and `hang` imitates a dead process.
+   * How calls on a session behave after a crash. With `reject` (the default) they fail, which exposes mistakes in tests. With `hang` they
+   * never settle, as in a dead process.
    */
   readonly afterDeath?: 'reject' | 'hang';
-  /** Called for each operation as it takes effect, for a trace. */
+  /** A tracing hook, called for each operation as it takes effect. */
   readonly observe?: (operation: DiskOperation, path: string, position: number, bytes: number) => void;
-  /** Virtual time, for `unsyncedSinceMicros`; always 0 by default. */
+  /** Returns the virtual time, which `unsyncedSinceMicros` needs. By default the time is always 0. */
   readonly nowMicros?: () => number;
 }
 
 export interface CrashOptions {
-  /** `lose` by default. */
+  /** What happens to unsynced data; `lose` by default. */
   readonly unsynced?: UnsyncedFate;
 }
 
-/** May throw `SimulatedCrash` (the power goes out) or a `StoreError` (this operation fails). */
+/** A hook that runs before a disk operation. It may throw `SimulatedCrash` to cut the power, or a `StoreError` to fail the operation. */
 export type BeforeOperation = (operation: DiskOperation, path: string, index: number) => void;
 
 /** The durable content of a disk at some time. */
 export type DiskSnapshot = SimDirectory & { readonly __brand: 'DiskSnapshot' };
 
 export class SimDisk implements Disk {
-  /** When files exceed this number of bytes, writes fail with `DISK_FULL`. May be changed at any time. */
+  /** The size of the disk. Writes that would exceed it fail with `DISK_FULL`. May be changed at any time. */
   capacityBytes: number;
   /** Called before every operation; `index` counts from 0 since the disk was created. */
   beforeOperation: BeforeOperation | undefined;
-  /** Fsyncs of files below this folder succeed but make nothing durable, as on some drives; '' for all files. */
+  /** If set, fsyncs of files under this folder succeed but make nothing durable, as on some drives. The empty string matches all files. */
   lyingFolder: string | undefined;
-  /** The fate of unsynced data when `beforeOperation` throws `SimulatedCrash`. */
+  /** What happens to unsynced data when `beforeOperation` throws `SimulatedCrash`. */
   crashFate: UnsyncedFate = 'lose';
   readonly #options: SimDiskOptions;
   readonly #namespace: SimNamespace;
@@ -80,27 +77,30 @@ export class SimDisk implements Disk {
     return this.#operations;
   }
 
-  /** Bytes of all files. A file with several names counts once, and a removed file counts while it is open. */
+  /** The total size of all files. A file with several hard links counts once, and a removed file counts while it is open. */
   get usedBytes(): number {
     return this.#namespace.usedBytes(this.#session.openFiles);
   }
 
-  /** Files that the current session holds open. */
+  /** The number of files that the current session has open. */
   get openFiles(): number {
     return this.#session.openFiles.size;
   }
 
-  /** A handle to this disk that is valid until the next crash, and stays dead afterwards. */
+  /** Returns a handle to this disk that the next crash permanently invalidates. */
   session(): Disk {
     return this.#session;
   }
 
-  /** Loses, tears or keeps unsynced data; files, locks and pending operations are dead. */
+  /**
+   * Simulates a crash. Unsynced data is lost, torn or kept according to `options`. All file handles, locks and pending operations become
+   * invalid.
+   */
   crash(options: CrashOptions = {}): void {
     const fate = options.unsynced ?? 'lose';
     const random = this.#options.random;
     if (random === undefined && fate === 'tear') {
-      throw new StoreError('INTERNAL', 'a crash that tears needs a SimDisk with `random`');
+      throw new StoreError('INTERNAL', 'a crash with torn writes requires the SimDisk option `random`');
     }
     this.#session.kill();
     this.#namespace.root.crash(fate, random ?? { below: () => 0 }, new Set());
@@ -113,23 +113,23 @@ export class SimDisk implements Disk {
     return this.#namespace.root.durableCopy(new Map()) as DiskSnapshot;
   }
 
-  /** Replaces the disk's content with a snapshot, or with nothing. Existing sessions die, as in a crash. */
+  /** Replaces the disk's content with a snapshot, or empties the disk. Existing sessions are invalidated, as in a crash. */
   replace(content?: DiskSnapshot): void {
     this.crash({ unsynced: 'lose' });
     this.#namespace.root = content?.durableCopy(new Map()) ?? new SimDirectory();
   }
 
-  /** Resolves at the next crash. Race it against work that a crash leaves hanging. */
+  /** Resolves at the next crash. Use it in `Promise.race` with operations that would never settle after a crash. */
   whenCrashed(): Promise<void> {
     return new Promise((resolve) => this.#crashWaiters.push(resolve));
   }
 
-  /** Plans a failure of coming operations; the returned function cancels it. */
+  /** Injects a fault into upcoming operations; the returned function cancels it. */
   failNext(fault: PlannedFault): () => void {
     return this.#faults.failNext(fault);
   }
 
-  /** Cancels all planned failures. */
+  /** Cancels all pending faults. */
   clearFaults(): void {
     this.#faults.clear();
   }
@@ -144,7 +144,7 @@ export class SimDisk implements Disk {
     return this.#namespace.file(path)?.durable.toBytes();
   }
 
-  /** Writes a file and its folders, durable at once. */
+  /** Writes a file, creating its parent folders. The change is durable immediately. */
   writeNow(path: string, bytes: Uint8Array): void {
     this.#namespace.fileMade(path).editBoth((content) => {
       content.truncate(0);
@@ -152,7 +152,7 @@ export class SimDisk implements Disk {
     });
   }
 
-  /** Removes a file, durable at once. */
+  /** Removes a file. The change is durable immediately. */
   removeNow(path: string): void {
     const { parent, name } = this.#namespace.locate(path);
     parent.unset(name);
@@ -169,17 +169,19 @@ export class SimDisk implements Disk {
     });
   }
 
-  /** Truncates a file, durable at once. */
+  /** Truncates a file. The change is durable immediately. */
   truncateNow(path: string, length: number): void {
     this.#existing(path).editBoth((content) => content.truncate(length));
   }
 
-  /** The time before which all writes below a folder, to files with this suffix, are durable; undefined if all writes are durable. */
+  /**
+   * The time of the oldest unsynced write to files under `folder` whose names end in `ending`; undefined if all their writes are durable.
+   */
   unsyncedSinceMicros(folder: string, ending = ''): number | undefined {
     return this.#namespace.unsyncedSinceMicros(folder, ending);
   }
 
-  /** All files, sorted. */
+  /** The paths of all files, sorted. */
   paths(): string[] {
     return this.#namespace.paths();
   }

@@ -60,7 +60,7 @@ describe('the register of a key', () => {
     const [timestamp, zones] = problems(history);
     assert.match(
       timestamp ?? '',
-      /#1 \(put\) had shown 9-0.*the later write #2 was given the earlier timestamp 5-0/,
+      /#1 \(put\) returned 9-0.*the later write #2 was given the earlier timestamp 5-0/,
     );
     assert.match(zones ?? '', /each of the two values would have to come wholly before the other/);
     assert.deepEqual(problems(history, false), []);
@@ -74,7 +74,7 @@ describe('the register of a key', () => {
     ];
     assert.match(
       problems(history)[0] ?? '',
-      /#2 \(get\) had shown 9-0.*the later write #3 was given the earlier timestamp 5-0/,
+      /#2 \(get\) returned 9-0.*the later write #3 was given the earlier timestamp 5-0/,
     );
     assert.deepEqual(problems(history, false), []);
   });
