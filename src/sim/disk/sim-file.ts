@@ -1,35 +1,33 @@
-/**
- * An open file of a simulated disk. It dies with its session.
- */
+/** An open file on a simulated disk. It becomes unusable when the process that opened it crashes. */
 
 import { StoreError } from '../../core/errors.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { failureCodeOf, type DiskOperation, type InjectedFailure } from './disk-faults.ts';
 import { byteCount, type SimInode } from './sim-inode.ts';
 
-/** One operation: its description for a trace, and its effect. */
+/** One disk operation: its description for the trace, and its effect on the file. */
 export interface DiskStep<Result> {
   readonly operation: DiskOperation;
   readonly path: string;
   readonly position?: number;
   readonly bytes?: number;
-  /** The effect, applied at completion. */
+  /** Applies the effect. Called when the operation completes. */
   readonly effect: () => Result;
-  /** The partial effect, if the operation fails. */
+  /** Applies the partial effect of an operation that fails. */
   readonly failed?: (failure: InjectedFailure) => void;
 }
 
-/** The disk session that a file belongs to, until the next crash. */
+/** The disk session in which a file was opened. A session lasts until the next crash. */
 export interface FileSession {
   readonly isAlive: boolean;
-  /** How many more bytes fit on the disk. */
+  /** Free space on the disk. */
   readonly roomBytes: number;
   isShared(inode: SimInode): boolean;
-  /** Whether the fsync of a file succeeds without making anything durable. */
+  /** Whether an fsync of this file reports success without making anything durable. */
   syncLies(path: string): boolean;
   perform<Result>(step: DiskStep<Result>): Promise<Result>;
   performSync<Result>(step: DiskStep<Result>): Result;
-  /** The result of a call after the crash. */
+  /** The result of any call after the crash: a promise that rejects or never settles. */
   dead(path: string): Promise<never>;
   fileClosed(file: SimFile): void;
 }
@@ -127,10 +125,16 @@ export class SimFile implements DiskFile {
 
   #closedError(operation: DiskOperation): StoreError {
     const state = this.#open ? 'open for reading only' : 'closed';
-    return new StoreError(failureCodeOf(operation), `${this.path}: ${operation} on a file that is ${state}`);
+    return new StoreError(
+      failureCodeOf(operation),
+      `${this.path}: ${operation} failed because the file is ${state}`,
+    );
   }
 
   #fullError(position: number): StoreError {
-    return new StoreError('DISK_FULL', `${this.path}: no space for all bytes at offset ${position}`);
+    return new StoreError(
+      'DISK_FULL',
+      `${this.path}: the disk became full during a write at offset ${position}`,
+    );
   }
 }

@@ -1,19 +1,19 @@
 /**
- * The content of a simulated file in two states: written, which reads see, and durable, which survives a power loss. The writes that
+ * The content of a simulated file in two states: `written`, which reads see, and `durable`, which survives a power loss. The writes that
  * separate the two states are kept in a list.
  *
  * An fsync makes durable exactly the writes that had completed when it was requested. After a failed fsync those writes are abandoned:
  * reads still see them, but no later fsync makes them durable. Page caches behave like this (Rebello et al., "Can Applications Recover from
  * fsync Failures?", 2020). A power loss may leave any subset of the unsynced writes, each torn at any byte, or only the new file length,
- * filled with zeros. Each write has its time, so a checker knows which writes a power loss could destroy.
+ * filled with zeros. Each write is timestamped, so that a checker knows which writes a power loss could destroy.
  */
 
 import type { Random } from '../../ports/random.ts';
 import { PagedBytes } from './paged-bytes.ts';
 
 /**
- * The fate of unsynced data in a crash. `lose` drops all of it and `tear` leaves a random part. `keep` leaves all: only the process died,
- * and the operating system still has the data, but a later power loss may destroy it.
+ * What happens to unsynced data in a crash. `lose` discards all of it, and `tear` preserves a random part. `keep` models a process crash:
+ * the data stays in the page cache, but a later power loss may still destroy it.
  */
 export type UnsyncedFate = 'lose' | 'tear' | 'keep';
 
@@ -40,24 +40,24 @@ export class SimInode {
   #settled = 0;
   readonly #inFlight = new Set<WriteInFlight>();
   readonly #nowMicros: () => number;
-  /** Time of the first write that was lost to a failed fsync. */
+  /** Time of the first write that will never become durable because its fsync failed. */
   #forsakenSinceMicros: number | undefined;
 
   constructor(nowMicros: () => number = () => 0) {
     this.#nowMicros = nowMicros;
   }
 
-  /** The time before which all writes are durable; undefined if all writes are durable. */
+  /** Time of the oldest write that is not durable; undefined if all writes are durable. */
   get unsyncedSinceMicros(): number | undefined {
     return this.#forsakenSinceMicros ?? this.#unsynced[0]?.atMicros;
   }
 
-  /** Notes a write that a crash may cut short. */
+  /** Registers a write as in flight. A crash may apply only a prefix of it. */
   begin(write: WriteInFlight): void {
     this.#inFlight.add(write);
   }
 
-  /** Applies the first `bytesMax` bytes of a write that has begun. */
+  /** Completes an in-flight write, applying at most its first `bytesMax` bytes. */
   complete(write: WriteInFlight, bytesMax = Number.POSITIVE_INFINITY): void {
     if (this.#inFlight.delete(write)) this.#apply(write, bytesMax);
   }
@@ -103,7 +103,7 @@ export class SimInode {
     return copy;
   }
 
-  /** Runs `edit` on both contents, to inject corruption or set up a test without an fsync. */
+  /** Runs `edit` on both the written and the durable content, to inject corruption or set up a test without an fsync. */
   editBoth(edit: (content: PagedBytes) => void): void {
     edit(this.written);
     edit(this.durable);
@@ -123,7 +123,7 @@ export class SimInode {
   }
 }
 
-/** Randomly applies no change, a prefix of the changes, or any subset. */
+/** Simulates a power loss by applying a random part of the unsynced changes: none, a prefix, or any subset. Writes may be torn. */
 function tear(content: PagedBytes, changes: readonly Change[], random: Random): void {
   const manner = random.below(3);
   if (manner === 0) return;
@@ -145,7 +145,7 @@ function tearOne(content: PagedBytes, change: Change, random: Random): void {
   if (manner === 1 || change.kind === 'truncate') return applyTo(content, change);
   const { bytes, position } = change;
   const end = position + bytes.length;
-  // The file system may have recorded the new length before the data arrived. The rest then reads as zeros.
+  // The file system may have persisted the new file length but not the data. The missing bytes then read as zeros.
   if (manner === 2 && content.length < end) content.truncate(end);
   const from = random.below(bytes.length + 1);
   const to = from + random.below(bytes.length - from + 1);

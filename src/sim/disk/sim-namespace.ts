@@ -21,16 +21,16 @@ export class SimNamespace {
     return new SimInode(this.#nowMicros);
   }
 
-  /** Folder and last name of a path. Throws `DISK_NOT_FOUND` when the folder does not exist. */
+  /** Resolves a path to its parent directory and base name. Throws `DISK_NOT_FOUND` if the parent does not exist. */
   locate(path: string): SimLocation {
     const names = split(path);
     const name = names.pop();
-    if (name === undefined) throw new StoreError('DISK_WRITE_FAILED', `${path}: names no file`);
+    if (name === undefined) throw new StoreError('DISK_WRITE_FAILED', `${path}: the path has no file name`);
     let parent = this.root;
     for (const part of names) {
       const entry = parent.get(part);
       if (entry?.kind !== 'directory') {
-        throw new StoreError('DISK_NOT_FOUND', `${path}: there is no folder ${part}`);
+        throw new StoreError('DISK_NOT_FOUND', `${path}: the directory ${part} does not exist`);
       }
       parent = entry;
     }
@@ -52,7 +52,9 @@ export class SimNamespace {
     return entry?.kind === 'file' ? entry : undefined;
   }
 
-  /** The file at a path. If it is missing, the file and its folders are created, durable at once. */
+  /**
+   * Returns the file at `path`. A missing file is created along with its parent directories, and the new entries are durable immediately.
+   */
   fileMade(path: string): SimInode {
     const names = split(path);
     const name = names.pop() ?? '';
@@ -65,12 +67,13 @@ export class SimNamespace {
     return inode;
   }
 
-  /** Creates a folder and its parents. Calls `made` with each folder that gained an entry. */
+  /** Creates a directory and any missing parents. Calls `made` with the parent of each new directory. */
   makeDirectory(path: string, made: (parent: SimDirectory) => void): SimDirectory {
     let folder = this.root;
     for (const part of split(path)) {
       const entry = folder.get(part);
-      if (entry?.kind === 'file') throw new StoreError('DISK_WRITE_FAILED', `${path}: ${part} is a file`);
+      if (entry?.kind === 'file')
+        throw new StoreError('DISK_WRITE_FAILED', `${path}: ${part} is a file, not a directory`);
       if (entry === undefined) {
         const child = new SimDirectory();
         folder.set(part, child);
@@ -81,7 +84,7 @@ export class SimNamespace {
     return folder;
   }
 
-  /** Time of the first write that is not durable yet, among the files with this suffix below a folder; undefined if there is none. */
+  /** Time of the oldest non-durable write to the files under `folder` whose names end in `ending`; undefined if there is no such write. */
   unsyncedSinceMicros(folder: string, ending: string): number | undefined {
     let since: number | undefined;
     walk(this.root, '', (path, inode) => {
@@ -105,7 +108,7 @@ export class SimNamespace {
     return count;
   }
 
-  /** Bytes of all files, including removed ones that are still open. */
+  /** Total size of all files, including deleted files that are still open. */
   usedBytes(open: Iterable<{ readonly inode: SimInode }>): number {
     const inodes = new Set(Array.from(open, ({ inode }) => inode));
     walk(this.root, '', (_path, inode) => void inodes.add(inode));

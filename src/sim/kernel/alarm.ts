@@ -1,8 +1,8 @@
 /**
  * Detects simulated code that uses a source of nondeterminism.
  *
- * While `body` runs, the real clocks, randomness, timers and `fetch` throw; afterwards they work again. A simulation that used one of them
- * could not be repeated. The clocks of Lua scripts are frozen, so a script never pauses.
+ * During a simulation, calls to the real clocks, random generators, timers and `fetch` throw, because they would make the run impossible to
+ * reproduce. The clocks that limit the running time of Lua scripts are frozen, so a script never yields to the event loop.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -50,12 +50,12 @@ function methods(): [path: string, holder: object, name: string][] {
 
 function forbidden(name: string): () => never {
   return () => {
-    const instead = "use a port, or in a story the cluster's sleep, nowMs and random";
+    const instead = "use the injected Clock or Random, or the simulated cluster's sleep, nowMs and random";
     throw new StoreError('INTERNAL', `${name} was called inside a simulation: ${instead}`);
   };
 }
 
-/** `Date` without the current time. Conversions of given times still work. */
+/** Wraps `Date` so that reading the current time throws. Conversions of explicit times still work. */
 function guardedDate(real: DateConstructor): DateConstructor {
   return new Proxy(real, {
     construct(target, parameters: unknown[], newTarget) {

@@ -1,10 +1,10 @@
 /**
- * Runs all pending microtasks now, synchronously, so that a whole simulation is one call.
+ * Runs all pending microtasks synchronously, so that a whole simulation can be a single call.
  *
- * `process._tickCallback` does this on every Node so far, including the `process.nextTick` queue and unhandled rejections, but it is
- * undocumented. So `provenDrain` checks at every start that a chain of 40 awaits really drains, and otherwise uses V8's
- * `%PerformMicrotaskCheckpoint`. Neither works inside a microtask, so a simulation must start from a macrotask (`inMacrotask`). In this
- * folder, only this file depends on Node.
+ * `process._tickCallback` does this in every Node.js version so far. It also runs the `process.nextTick` queue and reports unhandled
+ * rejections. Because it is undocumented, `provenDrain` tests it on a chain of 40 awaits before every run, and falls back to V8's
+ * `%PerformMicrotaskCheckpoint` if the test fails. Neither works inside a microtask, so a simulation must start from a macrotask
+ * (`inMacrotask`). This is the only file in this folder that depends on Node.js.
  */
 
 import { setFlagsFromString } from 'node:v8';
@@ -15,7 +15,7 @@ export type Drain = () => void;
 
 const chainLength = 40;
 
-/** Runs `body` from a macrotask, where draining works, and passes on its result or error. */
+/** Runs `body` from a macrotask, where microtasks can be drained. The promise settles with the result or error of `body`. */
 export function inMacrotask<Result>(body: () => Result): Promise<Result> {
   return new Promise((resolve, reject) => {
     setImmediate(() => {
@@ -42,8 +42,8 @@ export function provenDrain(): Drain {
 }
 
 /**
- * Calls `onRejection`, and no other listener, for every unhandled rejection while `body` runs. Rejections are reported inside the drain,
- * and without a listener they would crash the process.
+ * Makes `onRejection` the only listener for unhandled rejections while `body` runs. Node.js reports them while microtasks are drained, and
+ * without a listener they would crash the process.
  */
 export function watchingRejections<Result>(
   onRejection: (reason: unknown) => void,
@@ -71,7 +71,7 @@ export function drains(drain: Drain): boolean {
   return steps === chainLength;
 }
 
-/** Node's own queue runner; undefined if it is missing. */
+/** Returns a drain function based on `process._tickCallback`; undefined if Node.js lacks that function. */
 export function tickCallbackDrain(): Drain | undefined {
   const tickCallback: unknown = Reflect.get(process, '_tickCallback');
   if (typeof tickCallback !== 'function') return undefined;
@@ -80,11 +80,14 @@ export function tickCallbackDrain(): Drain | undefined {
   };
 }
 
-/** The fallback: V8's own checkpoint, without `process.nextTick` and rejections. */
+/**
+ * Returns the fallback drain function, V8's microtask checkpoint. It neither runs the `process.nextTick` queue nor reports unhandled
+ * rejections.
+ */
 export function checkpointDrain(): Drain | undefined {
   setFlagsFromString('--allow-natives-syntax');
   try {
-    // The syntax needs the flag, so the function is made from text at run time.
+    // The `%` syntax parses only after the flag is set, so the function is compiled from a string at run time.
     const checkpoint: unknown = runInThisContext('(() => { %PerformMicrotaskCheckpoint(); })');
     if (typeof checkpoint !== 'function') return undefined;
     return () => {

@@ -73,5 +73,5 @@ test('a flow that can never finish fails with an error instead of hanging', asyn
   const never = (): Promise<never> => new Promise(() => undefined);
   await assert.rejects(run.play(never), /no events are left/);
   run.world.scheduler.after(7_200_000_000, () => undefined);
-  await assert.rejects(run.play(never), /an hour of virtual time is over/);
+  await assert.rejects(run.play(never), /limit of one hour of virtual time/);
 });

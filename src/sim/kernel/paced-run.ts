@@ -1,9 +1,9 @@
 /**
  * Runs a simulation interactively: after each event it yields to the real event loop for one tick.
  *
- * The tick drains all microtasks, whereas `runWorld` (simulation.ts) drains them synchronously. No other code touches the simulation in
- * between, so both produce the same history, but this class runs at a tenth of the speed. Virtual time does not advance between two calls
- * of `play`.
+ * Pending microtasks run during that tick, whereas `runWorld` (simulation.ts) drains them synchronously. No other code touches the
+ * simulation between events, so both produce the same history, but this class is ten times slower. Virtual time does not advance between
+ * calls of `play`.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -26,7 +26,7 @@ export class PacedRun {
     return this.#world;
   }
 
-  /** Runs events until the async function `flow` has settled, and passes on its result or error. Calls must not overlap. */
+  /** Runs events until the async function `flow` has settled, and returns its result or throws its error. Calls must not overlap. */
   async play<Result>(flow: () => Promise<Result>): Promise<Result> {
     let isSettled = false;
     const result = flow().finally(() => (isSettled = true));
@@ -46,7 +46,8 @@ export class PacedRun {
     const before = scheduler.events;
     const end = scheduler.run({ until: () => scheduler.events > before, deadlineMicros: virtualMicrosMax });
     if (end === 'done') return;
-    const reason = end === 'deadline' ? 'an hour of virtual time is over' : 'no events are left';
-    throw new StoreError('INTERNAL', `the run has ended: ${reason}`);
+    const reason =
+      end === 'deadline' ? 'it reached the limit of one hour of virtual time' : 'no events are left';
+    throw new StoreError('INTERNAL', `the simulation cannot continue: ${reason}`);
   }
 }

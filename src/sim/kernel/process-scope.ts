@@ -1,8 +1,8 @@
 /**
  * One simulated process. Every callback of the process runs through its scope.
  *
- * A kill drops all callbacks, and skips every `finally`. Between two events this is exactly a SIGKILL. During a pause, as in a long garbage
- * collection or under SIGSTOP, callbacks wait, and run in order afterwards.
+ * Killing the process drops all its callbacks, so no pending `finally` block runs. This is equivalent to a SIGKILL between two events.
+ * Pausing the process models a long garbage collection or SIGSTOP: callbacks are queued, and run in order when it resumes.
  */
 
 import type { Scheduler } from './scheduler.ts';
@@ -24,7 +24,7 @@ export class ProcessScope {
     return this.#isAlive;
   }
 
-  /** The number of callbacks that wait for the end of the pause. */
+  /** The number of callbacks queued because of a pause. */
   get waiting(): number {
     return this.#waiting.length;
   }
@@ -33,7 +33,7 @@ export class ProcessScope {
     return this.#isPaused;
   }
 
-  /** Runs `callback` in this process: now, after the pause, or never. */
+  /** Runs `callback` in this process. The callback is queued if the process is paused, and dropped if the process is dead. */
   enter(callback: () => void): void {
     if (!this.#isAlive) return;
     if (this.#isPaused || this.#waiting.length > 0) this.#waiting.push(callback);
@@ -44,7 +44,7 @@ export class ProcessScope {
     this.#isPaused = true;
   }
 
-  /** Runs the waiting callbacks one by one, each in its own event. New callbacks wait behind them. */
+  /** Ends the pause and runs the queued callbacks in order, each in its own event. New callbacks are queued behind them. */
   resume(): void {
     this.#isPaused = false;
     this.#scheduler.after(1, () => this.#enterFirst());
@@ -56,7 +56,7 @@ export class ProcessScope {
     if (this.#waiting.length > 0) this.#scheduler.after(1, () => this.#enterFirst());
   }
 
-  /** Calls back when this process is killed; the returned function cancels that. */
+  /** Registers a callback to run when this process is killed. Returns a function that unregisters it. */
   onKilled(callback: () => void): () => void {
     this.#mourners.add(callback);
     return () => this.#mourners.delete(callback);

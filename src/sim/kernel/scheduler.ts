@@ -1,10 +1,9 @@
 /**
- * The core of a simulation: one queue of events in the order of virtual time.
+ * The core of a simulation: a single event queue, ordered by virtual time.
  *
- * A run is one synchronous call. It takes the earliest event, runs it, drains all microtasks, and continues with the next. No other code
- * runs in between, so a seed determines the history. Events of the same microsecond run in an order drawn from the seed. If the queue is
- * empty before the work is done, that is a deadlock, and the caller is told. Technique: FoundationDB (Zhou et al. 2021), TigerBeetle's
- * VOPR.
+ * A run is one synchronous call. It takes the earliest event, runs it, drains all microtasks, and repeats. No other code runs in between,
+ * so the seed determines the history. Events due in the same microsecond run in a random order derived from the seed. If the queue empties
+ * before the work is done, `run` reports this deadlock to its caller. Technique: FoundationDB (Zhou et al. 2021), TigerBeetle's VOPR.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -12,7 +11,7 @@ import type { Drain } from './drain.ts';
 import type { SimRandom } from './sim-random.ts';
 import type { TraceHash } from './trace-hash.ts';
 
-/** Cancels an event; has no effect after it ran. */
+/** Cancels an event; has no effect if the event has already run. */
 export type CancelEvent = () => void;
 
 interface SimEvent {
@@ -23,7 +22,7 @@ interface SimEvent {
   callback: (() => void) | undefined;
 }
 
-/** If more events run without virtual time moving on, it is a livelock. */
+/** Maximum number of events at the same virtual time. Exceeding it is reported as a livelock. */
 const eventsPerMicrosecondMax = 100_000;
 /** Cancelled events are removed from the heap in bulk only once there are more than this many. */
 const sweepFrom = 1_024;
@@ -50,12 +49,12 @@ export class Scheduler {
     return this.#nowMicros;
   }
 
-  /** Events run so far. */
+  /** The number of events run so far. */
   get events(): number {
     return this.#events;
   }
 
-  /** Waiting events, without cancelled ones. */
+  /** The number of scheduled events, excluding cancelled events. */
   get pending(): number {
     return this.#heap.length - this.#cancelled;
   }
@@ -65,7 +64,7 @@ export class Scheduler {
     return this.at(this.#nowMicros + Math.max(0, Math.ceil(delayMicros)), callback);
   }
 
-  /** Runs `callback` at that time, or now if the time has passed. */
+  /** Runs `callback` at `timeMicros`, or at the current virtual time if that is later. */
   at(timeMicros: number, callback: () => void): CancelEvent {
     const event: SimEvent = {
       atMicros: Math.max(timeMicros, this.#nowMicros),
@@ -82,7 +81,7 @@ export class Scheduler {
     };
   }
 
-  /** Makes `run` return after the event that is running. */
+  /** Makes `run` return after the current event. */
   stop(): void {
     this.#stopped = true;
   }
@@ -116,7 +115,7 @@ export class Scheduler {
       if (sameTime > eventsPerMicrosecondMax) {
         throw new StoreError(
           'INTERNAL',
-          `livelock at ${this.#nowMicros} µs: events follow each other without delay`,
+          `livelock at ${this.#nowMicros} µs: events keep running without advancing virtual time`,
         );
       }
       this.#nowMicros = event.atMicros;
@@ -131,7 +130,7 @@ export class Scheduler {
 
   #sweep(): void {
     const kept = this.#heap.filter((event) => event.callback !== undefined);
-    // A sorted array is a heap, and sorting is simpler than sifting each event.
+    // A sorted array is a valid heap, and sorting is simpler than sifting each event.
     this.#heap = kept.sort((left, right) => (isBefore(left, right) ? -1 : 1));
     this.#cancelled = 0;
   }

@@ -1,8 +1,8 @@
 /**
- * The clock of one node under virtual time. It may start wrong, drift, and be set forwards or backwards.
+ * The clock of one node under virtual time. It may start with an offset, drift, and jump forwards or backwards.
  *
- * The hardware clock outlives the process, but timers do not: they belong to one process incarnation and never fire after it has ended.
- * Timers run on the drifting monotonic clock, as on a real machine.
+ * The hardware clock survives a restart of the process. Timers do not: they never fire after their process has exited. Timers use the
+ * drifting monotonic clock, as on a real machine.
  */
 
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
@@ -15,7 +15,7 @@ export const simulationStartWallMs = 1_893_456_000_000;
 
 /** A timer fires late by up to this much, as real timers do. */
 const timerLatenessMicrosMax = 1_000;
-/** Maximum duration of an event-loop tick without other delays. */
+/** Maximum delay before a `nextTurn` callback runs, unless earlier callbacks hold it up. */
 const turnMicrosMax = 40;
 
 /** The clock hardware of a machine. */
@@ -28,7 +28,7 @@ export class SimClockHardware {
     readonly scheduler: Scheduler;
     /** How far the wall clock is ahead of true time at the start. */
     readonly offsetMs?: number;
-    /** Microseconds gained per second. */
+    /** Clock drift, in microseconds gained per second. */
     readonly driftPerMillion?: number;
   }) {
     this.#scheduler = options.scheduler;
@@ -36,7 +36,7 @@ export class SimClockHardware {
     this.#driftPerMillion = options.driftPerMillion ?? 0;
   }
 
-  /** Sets the wall clock forwards, or backwards if negative. */
+  /** Moves the wall clock forwards, or backwards if `byMs` is negative. */
   jump(byMs: number): void {
     this.#offsetMs += byMs;
   }
@@ -46,7 +46,7 @@ export class SimClockHardware {
     this.#offsetMs = offsetMs;
   }
 
-  /** Microseconds that this machine has counted since the start of the run, drift included. */
+  /** Microseconds since the start of the run according to this machine's drifting clock. */
   countedMicros(): number {
     const now = this.#scheduler.nowMicros;
     return now + Math.floor((now * this.#driftPerMillion) / 1_000_000);
@@ -56,19 +56,19 @@ export class SimClockHardware {
     return simulationStartWallMs + this.#offsetMs + Math.floor(this.countedMicros() / 1000);
   }
 
-  /** The true time that passes while this machine counts `countedMicros`. */
+  /** Converts a duration on this machine's drifting clock to true time. */
   trueMicros(countedMicros: number): number {
     return Math.ceil((countedMicros * 1_000_000) / (1_000_000 + this.#driftPerMillion));
   }
 }
 
-/** The clock as one incarnation of a node sees it. */
+/** The clock as seen by one process of a node, from its start to its exit. */
 export class SimClock implements Clock {
   readonly #hardware: SimClockHardware;
   readonly #scheduler: Scheduler;
   readonly #random: SimRandom;
   readonly #scope: ProcessScope;
-  /** When the latest requested tick is due. The next tick comes after it. */
+  /** When the most recent `nextTurn` callback is due. The next callback is scheduled later, to preserve their order. */
   #lastTurnMicros = 0;
   /** The cancel functions of timers that have neither fired nor been cancelled. */
   readonly #timers = new Set<CancelTimer>();
@@ -83,14 +83,14 @@ export class SimClock implements Clock {
     this.#scheduler = options.scheduler;
     this.#random = options.random;
     this.#scope = options.scope;
-    // These timers never fire, but would stay in the scheduler until they are due, some for a day.
+    // The timers of a killed process never fire. Cancel them, or they would stay in the scheduler until they are due, which can take a day.
     this.#scope.onKilled(() => {
       for (const cancel of this.#timers) cancel();
       this.#timers.clear();
     });
   }
 
-  /** Timers that have neither fired nor been cancelled. */
+  /** The number of timers that have neither fired nor been cancelled. */
   get timers(): number {
     return this.#timers.size;
   }
@@ -105,7 +105,7 @@ export class SimClock implements Clock {
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
     const latenessMicros = this.#random.below(timerLatenessMicrosMax);
-    // One extra microsecond makes up for rounding in both directions of the drift.
+    // The drift conversions round, so add one microsecond to keep the timer from firing early.
     const delayMicros = this.#hardware.trueMicros(Math.max(0, delayMs) * 1000 + 1) + latenessMicros;
     const cancel = this.#scheduler.after(delayMicros, () => {
       this.#scope.enter(() => {

@@ -1,14 +1,14 @@
 /**
- * Seeded randomness: the small fast counting generator with 32-bit words (sfc32, Chris Doty-Humphrey,
- * PractRand). It uses integers only, so a seed gives the same history on every machine.
+ * A seeded random generator: sfc32 (Small Fast Counting, by Chris Doty-Humphrey, from PractRand). It uses only integer arithmetic, so a
+ * seed gives the same history on every machine.
  *
- * Each concern has its own stream. `fork` derives a stream from the seed and a name, never from the state. So
- * one more draw in the network does not change the disks.
+ * Each component has its own random stream. `fork` derives a stream from the seed and a name, never from the generator's current state. So
+ * an extra draw by the network, for example, does not change the numbers that the disks get.
  */
 
 import { checkBound, type Random } from '../../ports/random.ts';
 
-/** Seeds of runs are unsigned 32-bit numbers. */
+/** The largest seed. Seeds are unsigned 32-bit integers. */
 export const seedMax = 2 ** 32 - 1;
 
 export class SimRandom implements Random {
@@ -26,7 +26,7 @@ export class SimRandom implements Random {
     for (let round = 0; round < 12; round++) this.next();
   }
 
-  /** The stream with this name, which does not depend on earlier draws. */
+  /** Derives an independent generator from the seed and `name`. Earlier draws do not affect it. */
   fork(name: string): SimRandom {
     let hash = mix(this.#seed ^ 0x5851f42d);
     for (let index = 0; index < name.length; index++) hash = mix(hash ^ name.charCodeAt(index));
@@ -60,14 +60,16 @@ export class SimRandom implements Random {
     return this.below(1_000_000) < perMillion;
   }
 
-  /** One of the items; there must be at least one. */
+  /** Picks a random item. `items` must not be empty. */
   pick<Item>(items: readonly [Item, ...Item[]] | readonly Item[]): Item {
     const item = items[this.below(items.length)];
-    if (item === undefined) throw new RangeError('nothing to pick from');
+    if (item === undefined) throw new RangeError('cannot pick from an empty list');
     return item;
   }
 
-  /** A value that is mostly near `from` and seldom near `to`. The range is halved repeatedly, each time with a probability of 3/4. */
+  /**
+   * An integer in [from, to], skewed towards `from`. The upper half of the range is discarded repeatedly, each time with probability 3/4.
+   */
   skewed(from: number, to: number): number {
     let span = to - from;
     while (span > 1 && this.below(4) !== 0) span >>>= 1;
@@ -75,7 +77,7 @@ export class SimRandom implements Random {
   }
 }
 
-/** The finalizer of MurmurHash3: every bit of the input changes about half of the output. */
+/** The finaliser of MurmurHash3: flipping any input bit flips about half of the output bits. */
 function mix(value: number): number {
   value = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
   value = Math.imul(value ^ (value >>> 13), 0xc2b2ae35);

@@ -17,7 +17,7 @@ describe('simulate', () => {
   test('a flow that waits while no event is left is reported as a deadlock', async () => {
     await assert.rejects(
       inMacrotask(() => runWorld({ seed: 1 }, () => new Promise<void>(() => undefined))),
-      /stuck at 0 µs: empty/,
+      /stuck at 0 µs \(scheduler result: empty\)/,
     );
   });
 
@@ -38,7 +38,7 @@ describe('simulate', () => {
         await world.sleep(1_000);
       }),
     );
-    await assert.rejects(run, /not handled by anyone: forgotten/);
+    await assert.rejects(run, /unhandled promise rejection: forgotten/);
   });
 
   test('the real clock is unavailable during a run, and restored afterwards', async () => {

@@ -1,8 +1,8 @@
 /**
- * Runs one simulation: a seed, virtual time, and a flow, which is the async function that drives the scenario.
+ * Runs one simulation from a seed, under virtual time. The async function that drives the scenario is called the flow.
  *
- * The run is one synchronous call that runs the scheduler until the flow has settled. If the queue is empty before that, the flow is
- * deadlocked, and the run fails with an error. Call it from a macrotask (`inMacrotask`).
+ * The run is one synchronous call that executes events until the flow has settled. If the event queue empties first, the flow is
+ * deadlocked, and the run fails with an error. Call `runWorld` from a macrotask (`inMacrotask`).
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -23,7 +23,7 @@ export interface SimulationResult<Result> {
   readonly events: number;
 }
 
-/** Runs `body` under virtual time. Throws its errors, and also unhandled rejections. */
+/** Runs the flow `body` under virtual time. Throws if `body` rejects, or if any promise rejection is unhandled. */
 export function runWorld<Result>(
   options: {
     readonly seed: number;
@@ -37,7 +37,7 @@ export function runWorld<Result>(
   const world = new SimulatedWorld({ ...options, drain: provenDrain() });
   const { scheduler } = world;
   const unhandled: unknown[] = [];
-  // Has one entry once the flow has settled.
+  // Holds the outcome of the flow; empty until the flow has settled.
   const settled: (
     | { readonly ok: true; readonly result: Result }
     | { readonly ok: false; readonly error: unknown }
@@ -56,10 +56,10 @@ export function runWorld<Result>(
           const end = scheduler.run({ until, deadlineMicros: virtualMicrosMax });
           if (end !== 'done') {
             const rule =
-              'a run may take at most an hour of virtual time, and may wait only for simulated events, not for a real file, a ' +
-              'connection, or a promise that nobody settles';
-            const place = `the simulation is stuck at ${scheduler.nowMicros} µs: ${end}`;
-            throw new StoreError('INTERNAL', `${place}; ${rule}`);
+              'A run must finish within an hour of virtual time. It may await only simulated events, not real I/O or a promise ' +
+              'that never settles';
+            const place = `the simulation is stuck at ${scheduler.nowMicros} µs (scheduler result: ${end})`;
+            throw new StoreError('INTERNAL', `${place}. ${rule}`);
           }
           if (isOver()) break;
           world.endEvent();
@@ -68,11 +68,12 @@ export function runWorld<Result>(
     ),
   );
   if (unhandled.length > 0) {
-    const message = `a rejection was not handled by anyone: ${errorMessageOf(unhandled[0])}`;
+    const message = `unhandled promise rejection: ${errorMessageOf(unhandled[0])}`;
     throw new StoreError('INTERNAL', message, { cause: unhandled[0] });
   }
   const outcome = settled[0];
-  if (outcome === undefined) throw new StoreError('INTERNAL', 'the flow ended without a result');
+  if (outcome === undefined)
+    throw new StoreError('INTERNAL', 'the simulation ended before its scenario returned a result');
   if (!outcome.ok) throw outcome.error;
   return {
     result: outcome.result,

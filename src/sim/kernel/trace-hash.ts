@@ -1,8 +1,8 @@
 /**
  * A rolling hash over everything that happens in a run: events, messages, disk operations.
  *
- * Two runs of one seed must end with the same hash. If they do not, something from outside the simulation has
- * leaked in, such as a real clock, an iteration order or a thread. Not cryptographic.
+ * Two runs of one seed must end with the same hash. If they do not, something from outside the simulation has leaked in, such as a real
+ * clock, an unstable iteration order or a thread. The hash is not cryptographic.
  */
 
 export class TraceHash {

@@ -1,8 +1,9 @@
 /**
- * The machine-readable trace of a run: one JSON line for each thing that happens, in the order of virtual time.
+ * The machine-readable trace of a run: one JSON line per event, ordered by virtual time.
  *
- * Every line has `micros` (virtual time), `kind`, and `node` if it concerns one. The other fields depend on the kind. Two runs of one seed
- * and plan write the same bytes. So the traces of two versions of the code show where the versions begin to differ.
+ * Every line has the fields `micros` (virtual time) and `kind`, and `node` if the event concerns a node. The other fields depend on the
+ * kind. Two runs with the same seed and plan produce identical traces, so a diff of the traces from two versions of the code shows where
+ * their behaviour diverges.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -13,26 +14,29 @@ import type { Message } from '../../protocol/messages.ts';
 import type { Scheduler } from './scheduler.ts';
 
 export type TraceKind =
-  /** `event`: a process `starts`, `serves`, `stops`, `ends` (shuts itself down), `exits`, is `killed`, or its disk changes; `text`. */
+  /**
+   * A process or its disk changes state. Fields: `text`, and `event`, such as `starts`, `serves`, `stops`, `ends` (shuts itself down),
+   * `exits` or `killed`.
+   */
   | 'process'
-  /** The plan causes a `fault`, with a name from `fault-kinds.ts`. */
+  /** A fault is injected. Field: `fault`, a name from `fault-kinds.ts`. */
   | 'fault'
-  /** `text`: the details of a fault, and its end. */
+  /** A free-form note, such as the details of a fault or that it has ended. Field: `text`. */
   | 'note'
-  /** A client sends a request: `id`, `operation`, `key`, `valueBytes` of a put. */
+  /** A client sends a request. Fields: `id`, `operation`, `key`, and for a put `valueBytes`. */
   | 'request'
-  /** A client gets its answer, or gives up: `id`, `operation`, `key`, `outcome`. */
+  /** A client receives a reply or gives up. Fields: `id`, `operation`, `key`, `outcome`. */
   | 'answer'
   /**
-   * A frame `from` one node `to` another: `what` happened to it, its `bytes`, the `id` of the RPC, the `request` or `reply`, and the number
-   * of `refused` Paxos prepares.
+   * A frame between two nodes is sent, delivered or lost. Fields: `what` (the event), `from`, `to`, `bytes`, `id` (of the RPC), `request`
+   * or `reply` (the message kind), and `refused` (the number of rejected Paxos prepares).
    */
   | 'frame'
-  /** A disk `operation` completes: `path`, `position`, `bytes`. */
+  /** A disk operation completes. Fields: `operation`, `path`, `position`, `bytes`. */
   | 'disk'
-  /** A record is merged, read, or kept as a hint: `key`, `text`, and the prefix of its `value`. */
+  /** A record is merged, read, or stored as a hint. Fields: `key`, `text`, `value` (truncated). */
   | 'store'
-  /** A node logs: `level`, `event`, `message`. */
+  /** A node writes a log entry. Fields: `level`, `event`, `message`. */
   | 'log';
 
 export type TraceFields = Readonly<Record<string, string | number | undefined>>;
@@ -45,22 +49,22 @@ export class TraceLog {
   readonly #write: (line: string) => void;
   #scheduler: Scheduler | undefined;
 
-  /** `write` gets each line without its line end. */
+  /** `write` is called with each line, without a trailing newline. */
   constructor(write: (line: string) => void) {
     this.#write = write;
   }
 
-  /** A run starts; the trace uses its virtual time. */
+  /** Called at the start of a run. Lines are timestamped with the virtual time of `scheduler`. */
   begin(scheduler: Scheduler): void {
     this.#scheduler = scheduler;
   }
 
-  /** Leaves out undefined fields. */
+  /** Writes one line, omitting undefined fields. */
   add(kind: TraceKind, node: NodeId | undefined, fields: TraceFields): void {
     this.#write(JSON.stringify({ micros: this.#scheduler?.nowMicros ?? 0, kind, node, ...fields }));
   }
 
-  /** Adds a frame, at its receiver if it arrived and otherwise at its sender. */
+  /** Writes a line for a frame. Its `node` is the receiver if the frame arrived, and otherwise the sender. */
   addFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
     const at = what === 'arrived' ? to : from;
     this.add('frame', at, { what, from, to, bytes: frame.length, ...traceFields(decodeMessage(frame)) });

@@ -1,8 +1,8 @@
 /**
- * The world of one run: virtual time, randomness and listeners.
+ * The shared environment of one simulation run: virtual time, randomness and observers.
  *
- * Either of two event loops can drive it. `runWorld` (simulation.ts) is one synchronous call, which needs Node. `PacedRun` (paced-run.ts)
- * yields to the real event loop after each event, so it also runs in a browser. A seed gives the same history in both.
+ * Two drivers can run it. `runWorld` (simulation.ts) is one synchronous call and requires Node.js. `PacedRun` (paced-run.ts) yields to the
+ * real event loop after each event, so it also works in a browser. A seed gives the same history with both.
  */
 
 import type { Narrator } from '../narrator.ts';
@@ -17,27 +17,27 @@ import type { TraceLog } from './trace-log.ts';
 export interface World {
   readonly seed: number;
   readonly scheduler: Scheduler;
-  /** The root random generator. Users call `fork` on it, so that each concern has its own stream. */
+  /** The root random generator. Each component calls `fork` on it to get its own random stream. */
   readonly random: SimRandom;
   readonly sometimes: Sometimes;
-  /** Narrates the events of one key, if requested. */
+  /** Prints a readable account of the events that affect one key; undefined unless requested. */
   readonly narrator: Narrator | undefined;
-  /** Writes a trace of everything, if it was requested. */
+  /** Writes a JSON trace of all events; undefined unless requested. */
   readonly traceLog: TraceLog | undefined;
-  /** Another release, which some nodes run beside the current release; usually none. */
+  /** A different release of mini-dynamo that some nodes run, for mixed-version tests; usually undefined. */
   readonly otherRelease: OtherRelease | undefined;
-  /** Logs an action on the cluster to the narrator and the trace. */
+  /** Reports an action on the cluster, such as a fault, to the narrator and the trace. */
   note(text: string): void;
   /** Resolves after this much virtual time. */
   sleep(micros: number): Promise<void>;
   /**
-   * Resolves after all effects of the running event, and before the next event. This keeps a run deterministic even if the caller pauses
-   * for user input before its next action.
+   * Resolves after all effects of the current event, and before the next event. This keeps a run deterministic even if the caller then
+   * waits for user input.
    */
   afterEvent(): Promise<void>;
 }
 
-/** More virtual time than any scenario needs. */
+/** The limit on a run's virtual time: one hour, which is more than any scenario needs. */
 export const virtualMicrosMax = 3_600 * 1_000_000;
 
 export class SimulatedWorld implements World {
@@ -92,7 +92,7 @@ export class SimulatedWorld implements World {
     return this.#waiting.length > 0;
   }
 
-  /** Called by the event loop between two events: resumes the first caller waiting in `afterEvent`. */
+  /** Resumes the first caller waiting in `afterEvent`. The driver calls this between events. */
   endEvent(): void {
     this.#waiting.shift()?.();
   }

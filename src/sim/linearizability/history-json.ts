@@ -1,24 +1,25 @@
 /**
- * A history as JSON, so that a checker outside of this codebase, such as Porcupine, can judge it too.
+ * Exports a history as JSON for external linearizability checkers, such as Porcupine.
  *
  *   { "format": "mini-dynamo-history", "version": 1, "operations": [
  *     { "id": 7, "client": 2, "node": "n1", "key": "key-0",
- *       "call": 1200, "return": 1950,                       microseconds of the run; null: no answer
+ *       "call": 1200, "return": 1950,                       microseconds since the run began; null if there was no reply
  *       "input":  { "kind": "put", "value": "7", "context": null },
  *       "output": { "kind": "stored", "dot": "1893456000001-0-n1.k3f9xa" } }, … ] }
  *
- * Inputs are `get`, `put` and `delete`. Outputs are `stored`, `unknown`, `refused`, `found` (with value and
- * dot), `missing` (with the tombstone's dot, or null), `unavailable`, `lost` and `not-sent`. A value is named
- * by the id of the put that wrote it. A write with the output `unknown` or `lost` may have taken effect, or
- * may do so later; after `refused` or `not-sent` it never will. A client does one operation after the other,
- * and none after a write that may still take effect, as checkers require.
+ * Inputs are `get`, `put` and `delete`. Outputs are `stored`, `unknown`, `refused`, `found` (with value and dot), `missing` (with the
+ * tombstone's dot, or null), `unavailable`, `lost` and `not-sent`. A dot is a version id. A value is represented by the id of the put that
+ * wrote it.
+ *
+ * A write with the output `unknown` or `lost` may have taken effect, or may do so later. A write with `refused` or `not-sent` never takes
+ * effect. As checkers require, a client's operations never overlap, and a client is not reused after a write that may still take effect.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation } from '../clients/history.ts';
 import { writerOf } from '../clients/unique-value.ts';
 
-/** One line for each operation; the same history gives the same text. */
+/** Serialises a history with one line per operation. The output is deterministic. */
 export function historyJson(operations: readonly Operation[]): string {
   const clients = clientsOf(operations);
   const lines = operations.map((operation) =>

@@ -2,27 +2,33 @@
  * Checks in O(n log n) whether a register's history is linearizable, using zones (Gibbons and Korach, "Testing shared memories", SIAM J.
  * Comput. 1997, §4.1).
  *
- * Values are unique, so in any valid order a write is directly followed by the reads of its value. They form a *cluster*. The zone of a
- * cluster runs from the earliest end of its operations to their latest start. Cluster A must come before B if some operation of A ended
- * before an operation of B started, that is, if A's earliest end lies before B's latest start. A history is linearizable if and only if no
- * two clusters must each come before the other, and no read ended before the write of its value started. Longer cycles always contain such
- * a pair.
+ * Values are unique, so in any valid order a write is directly followed by the reads of its value. The write and these reads form a
+ * *cluster*. The *zone* of a cluster is the interval between the earliest end and the latest start of its operations. Cluster A must
+ * precede cluster B if some operation of A ended before an operation of B started, that is, if A's earliest end is before B's latest start.
  *
- * An indeterminate write has no end of its own. Its cluster ends with its first read. Without a read it has no end, so it need not come
- * before anything.
+ * A history is linearizable if and only if both conditions hold:
+ *
+ * - No read ended before the write of its value started.
+ * - No two clusters must each precede the other. Longer cycles need no check, because they always contain such a pair.
+ *
+ * A write with an unknown outcome has no end time, so the earliest end of its cluster comes from its reads. If it was never read, its
+ * cluster need not precede any other.
  */
 
 import type { RegisterOperation, RegisterVerdict } from './register.ts';
 
 interface Cluster {
   readonly value: string | undefined;
-  /** Undefined for the value before the first write. */
+  /** Undefined for the cluster of the initial value. */
   readonly write: RegisterOperation | undefined;
   earliestEnd: { micros: number; operation: RegisterOperation | undefined };
   latestStart: { micros: number; operation: RegisterOperation | undefined };
 }
 
-/** The caller must leave out unfinished reads, since they returned no value. Throws if two writes have the same value. */
+/**
+ * Checks whether `operations` are linearizable. The caller must omit unfinished reads, since they returned no value. Throws if two writes
+ * have the same value.
+ */
 export function judgeByZones(operations: readonly RegisterOperation[]): RegisterVerdict {
   const clusters = clustersOfWrites(operations);
   for (const read of operations) {
@@ -31,7 +37,7 @@ export function judgeByZones(operations: readonly RegisterOperation[]): Register
     if (cluster === undefined) return violation([read, read], `#${read.id} read a value that nobody wrote`);
     const { write } = cluster;
     if (write !== undefined && endOf(read) < write.startMicros) {
-      return violation([read, write], `#${read.id} read the value of #${write.id} before that was written`);
+      return violation([read, write], `#${read.id} read the value of #${write.id} before that write started`);
     }
     extend(cluster, read);
   }
@@ -45,7 +51,8 @@ function clustersOfWrites(operations: readonly RegisterOperation[]): Map<string 
   ]);
   for (const write of operations) {
     if (write.kind !== 'write') continue;
-    if (clusters.has(write.value)) throw new RangeError(`#${write.id} writes a value for the second time`);
+    if (clusters.has(write.value))
+      throw new RangeError(`#${write.id} writes a duplicate value; written values must be unique`);
     clusters.set(write.value, {
       value: write.value,
       write,
@@ -65,9 +72,9 @@ function extend(cluster: Cluster, read: RegisterOperation): void {
 }
 
 /**
- * Looks for two clusters that must each come before the other. The clusters that must precede a cluster C are a prefix of the list sorted
- * by earliest end. In that prefix only the cluster with the latest start needs checking. If that is C itself, any conflict of C is found
- * when the other cluster of the pair is checked.
+ * Looks for two clusters that must each precede the other. With the list sorted by earliest end, the clusters that must precede a cluster C
+ * form a prefix. Within that prefix, only the cluster with the latest start needs checking. If that cluster is C itself, C can be skipped,
+ * because any conflict is also found from the other side of the pair.
  */
 function judgeClusters(clusters: Cluster[]): RegisterVerdict {
   clusters.sort((left, right) => left.earliestEnd.micros - right.earliestEnd.micros);
@@ -91,7 +98,7 @@ function latestOfPrefixes(clusters: readonly Cluster[]): Cluster[] {
   return prefixes;
 }
 
-/** The number of clusters whose earliest end lies before an instant; the clusters are sorted by that end. */
+/** Counts the clusters whose earliest end is before `micros`. `clusters` must be sorted by earliest end. */
 function countEndingBefore(clusters: readonly Cluster[], micros: number): number {
   let low = 0;
   let high = clusters.length;
@@ -109,8 +116,8 @@ function describeConflict(one: Cluster, other: Cluster): RegisterVerdict {
   const started = earlier.latestStart.operation;
   const message =
     `${zoneName(later, 'end')} had ended before ${zoneName(earlier, 'start')} started, but ` +
-    `${zoneName(earlier, 'end')} had ended before ${zoneName(later, 'start')} started: ` +
-    'each of the two values would have to come wholly before the other';
+    `${zoneName(earlier, 'end')} had ended before ${zoneName(later, 'start')} started, ` +
+    'so neither value can be ordered before the other';
   return violation([ended ?? started, started ?? ended], message);
 }
 

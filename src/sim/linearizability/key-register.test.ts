@@ -47,7 +47,7 @@ describe('the register of a key', () => {
     );
     assert.match(
       problems([read(3, [0, 5], found(5, 1)), ...history], false)[0] ?? '',
-      /before that was written/,
+      /before that write started/,
     );
   });
 
@@ -62,7 +62,7 @@ describe('the register of a key', () => {
       timestamp ?? '',
       /#1 \(put\) returned 9-0.*the later write #2 was given the earlier timestamp 5-0/,
     );
-    assert.match(zones ?? '', /each of the two values would have to come wholly before the other/);
+    assert.match(zones ?? '', /neither value can be ordered before the other/);
     assert.deepEqual(problems(history, false), []);
   });
 

@@ -1,12 +1,13 @@
 /**
  * Converts the operations on one key to the history of a register whose values are dots (version ids: a timestamp and its writer).
  *
- * A write is *indeterminate* if its outcome was `unknown` or it got no reply. If the client never learned the write's dot, only a read can
- * reveal that dot. A put is then recognised by its value. A tombstone that matches no other operation is attributed to the earliest
- * unanswered delete that was sent to the node named in the tombstone's dot.
+ * A write is *indeterminate* if its outcome was `unknown` or it got no reply. If the client never learned the write's dot, the dot is
+ * recovered from a read that returned it. A put is matched to that read by its value. A tombstone has no value, so an unmatched tombstone
+ * is attributed to the earliest unanswered delete sent to the node that created the tombstone.
  *
- * A write is *overtaken* if its timestamp is below a version that was acknowledged or read before the write started. It loses although it
- * came later. This is the only way in which keys are weaker than registers.
+ * A write is *overtaken* if its timestamp is lower than that of a version that was acknowledged or read before the write started. It loses
+ * under last-write-wins even though it happened later. Overtaken writes are the only way in which a key is weaker than a linearizable
+ * register.
  */
 
 import { compareDots, formatDot, nodeOfActor, type Dot } from '../../core/record/dot.ts';
@@ -31,14 +32,14 @@ interface TimestampedWrite {
   readonly endMicros: number | undefined;
 }
 
-/** A write that lost against a version known before it started. */
+/** A write that lost to a version that was acknowledged or read before the write started. */
 export interface OvertakenWrite {
   readonly id: number;
   readonly dot: Dot;
   readonly by: { readonly operation: Operation; readonly dot: Dot };
 }
 
-/** The register of a key; `operations` are all operations on the key, in the order of their start. */
+/** The history of one key as a register. Construct it from all operations on the key, sorted by start time. */
 export class KeyRegister {
   readonly #writes: readonly TimestampedWrite[];
   readonly #reads: readonly RegisterOperation[];
@@ -60,12 +61,12 @@ export class KeyRegister {
     );
   }
 
-  /** Writes and answered reads with their real times. */
+  /** The writes and successful reads, with their actual start and end times. */
   operations(): RegisterOperation[] {
     return [...this.#writes.map(registerWrite), ...this.#reads];
   }
 
-  /** Like `operations`, but an overtaken write may be ordered before earlier operations. */
+  /** Like `operations`, but overtaken writes have no lower bound on their start time, so they can be ordered before earlier operations. */
   operationsOrderedByStamps(): RegisterOperation[] {
     const overtaken = new Set(this.overtakenWrites().map((write) => write.dot));
     const writes = this.#writes.map((write) => {
@@ -111,7 +112,7 @@ function timestampedWrites(
   return [...byDot.values()];
 }
 
-/** The unanswered write that produced the version `dot`, which `read` returned. If several writes qualify, returns the first. */
+/** Finds the unanswered write that produced the version `dot`, which `read` returned. If several writes match, returns the first. */
 function writeOfDot(
   read: ReadOperation,
   dot: Dot,

@@ -1,7 +1,7 @@
 /**
- * Determines which cluster records an earlier release can read (`core/ring/cluster-level.ts`). The simulator uses the current code as a
- * stand-in for that release, so without this filter it would accept records that the real release cannot read. A compatibility level is the
- * version of the formats and protocols that a cluster uses.
+ * Determines which cluster records (the cluster's membership and settings) an earlier release can read. The simulator runs the current code
+ * in place of that release, so without this filter it would accept records that the real release cannot read. A compatibility level is the
+ * version of the formats and protocols that a cluster uses (`core/ring/cluster-level.ts`).
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -18,7 +18,10 @@ const fieldsByLevel: readonly (readonly string[])[] = [
 ];
 const timeoutBytes = 4;
 
-/** A record above the first level is wrapped in `later`, which a release of the first level rejects. */
+/**
+ * A cluster record as sent between nodes. Above the first compatibility level it is nested in the field `later`, so that releases that
+ * support only the first level reject it.
+ */
 interface SentRecord {
   readonly later?: SentRecord;
   readonly level?: number;
@@ -26,7 +29,7 @@ interface SentRecord {
 
 /**
  * Whether a release that supports compatibility levels up to `level` can read the frame. Throws if that release would silently misread the
- * frame: nodes may send such a frame only once every member supports a later level.
+ * frame, because nodes must not send such a frame until every member supports a later level.
  */
 export function canReadEarlier(frame: Uint8Array, level: number): boolean {
   const isRequest = frame[1] === recordKinds.request;
@@ -40,5 +43,8 @@ export function canReadEarlier(frame: Uint8Array, level: number): boolean {
   const known = fieldsByLevel.slice(0, level).flat();
   const unknown = records.flatMap((each) => Object.keys(each)).find((field) => !known.includes(field));
   if (unknown === undefined) return true;
-  throw new StoreError('INTERNAL', `an earlier release would drop the field ${unknown} of a cluster record`);
+  throw new StoreError(
+    'INTERNAL',
+    `an earlier release would silently drop the cluster record field "${unknown}"`,
+  );
 }

@@ -1,12 +1,12 @@
-/** The effects of a simulated link on its frames. */
+/** The delays and faults of a simulated network link. */
 
-/** How a link treats frames, in one direction. */
+/** The latency and fault rates of one direction of a link. */
 export interface LinkConditions {
   readonly delayMicrosMin: number;
   readonly delayMicrosMax: number;
   readonly lossPerMillion: number;
   readonly duplicatePerMillion: number;
-  /** The share of frames that are delivered out of order, late by up to ten times the delay. */
+  /** The share of frames that are delivered out of order. Each is held up by as much as ten times its normal delay. */
   readonly reorderPerMillion: number;
   /** The share of sends that the transport refuses as if its queue were full. */
   readonly refusePerMillion: number;
@@ -22,7 +22,7 @@ export const healthyLink: LinkConditions = {
 };
 
 /**
- * How a partition treats frames: `drop` loses them, and `hold` delivers them when it heals, as retransmission
- * does.
+ * What a network partition does to frames: `drop` discards them, and `hold` delivers them after the partition heals, like TCP
+ * retransmission.
  */
 export type Blocked = 'drop' | 'hold';

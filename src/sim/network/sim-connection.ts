@@ -1,9 +1,10 @@
 /**
- * One simulated TCP connection between two nodes, tied to one incarnation (process run, "life") of each.
+ * One simulated TCP connection between two nodes. It is tied to one incarnation of each node, that is, one run of its process (`life` in
+ * identifiers).
  *
- * Each end learns separately that the connection is open or closed. In between it may send frames that never arrive. Before the connection
- * opens, each end checks and stores the incarnation of the other end, as `platform/network/handshake.ts` does. If storing it takes time on
- * the disk, the handshake takes as long.
+ * The two ends learn at different times that the connection has opened or closed, so an end may send frames that never arrive. During the
+ * handshake, each end validates and stores the peer's incarnation, as `platform/network/handshake.ts` does. The handshake waits for any
+ * disk write that this requires.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -25,9 +26,9 @@ export interface ConnectionNetwork {
   link(from: NodeId, to: NodeId): LinkConditions;
   blockedBetween(from: NodeId, to: NodeId): Blocked | undefined;
   isPairBlocked(connection: SimConnection): boolean;
-  /** Draws the travel time of a frame. */
+  /** Returns a random one-way delay for a frame. */
   delayMicros(from: NodeId, to: NodeId): number;
-  /** Reports a frame to the narrator and the trace. */
+  /** Reports what happened to a frame to the run's readable log (the narrator) and its JSON trace. */
   tellFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void;
   frameCut(connection: SimConnection): void;
   /** Called once both ends of a connection are closed. */
@@ -63,9 +64,9 @@ export interface ConnectionEnd {
   isOpen: boolean;
   /** When this end learns that the connection is open. */
   opensAtMicros: number;
-  /** When the latest frame toward this end arrives. The next frame arrives after it. */
+  /** Arrival time of the latest frame sent to this end. Later frames are scheduled after it, to preserve their order. */
   lastArrivalMicros: number;
-  /** Frames toward this end that a partition holds back. */
+  /** Frames for this end that are held until a network partition heals. */
   held: Uint8Array[];
 }
 
@@ -78,7 +79,6 @@ export class SimConnection {
   #isAbandoned = false;
   #cutsNextFrame = false;
   #isEstablished = false;
-  /** True if the handshake has failed. */
   #hasFailed = false;
 
   constructor(network: ConnectionNetwork, dialer: ConnectedLife, acceptor: ConnectedLife) {
@@ -86,12 +86,12 @@ export class SimConnection {
     this.ends = [newEnd(dialer), newEnd(acceptor)];
   }
 
-  /** Whether the machine at one end has disappeared silently. */
+  /** Whether the process at one end has died without closing the connection. */
   get isAbandoned(): boolean {
     return this.#isAbandoned;
   }
 
-  /** Bytes that a partition holds back, in both directions. */
+  /** Total size of the frames held up by a network partition, in both directions. */
   get heldBytes(): number {
     let bytes = 0;
     for (const end of this.ends) for (const frame of end.held) bytes += frame.length;
@@ -110,7 +110,10 @@ export class SimConnection {
     return this.touches(one) && this.touches(other) && one !== other;
   }
 
-  /** Runs the handshake. The acceptor opens when the dialer's welcome arrives, and the dialer half a round trip later. */
+  /**
+   * Runs the handshake: the ends exchange hello messages, and then the dialer confirms. The acceptor's end opens when the confirmation
+   * arrives, and the dialer's end half a round trip later.
+   */
   establish(): void {
     const [dialer, acceptor] = this.ends;
     const there = (): number => this.#network.delayMicros(dialer.transport.id, acceptor.transport.id);
@@ -124,7 +127,10 @@ export class SimConnection {
     });
   }
 
-  /** Delivers one end's hello after a delay. The other end checks and stores it, and only then continues. */
+  /**
+   * Delivers the hello message of `from` after a delay. The receiver validates and stores the sender's incarnation, and then `onward` is
+   * called.
+   */
   #introduce(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, onward: () => void): void {
     const { scheduler } = this.#network;
     scheduler.after(delayMicros, () => {
@@ -160,8 +166,7 @@ export class SimConnection {
   #open(backMicros: number): void {
     const [dialer, acceptor] = this.ends;
     const { scheduler } = this.#network;
-    // Set before the acceptor is notified, because the acceptor may send at once, and its frames must not arrive before the dialer's end is
-    // open.
+    // Set this before notifying the acceptor, which may send immediately. Its frames must not arrive before the dialer's end is open.
     dialer.opensAtMicros = scheduler.nowMicros + backMicros;
     const isOpen = this.#isPossible(dialer) && acceptor.transport.accept(this, acceptor, dialer.transport);
     if (!isOpen) return this.#fail();
@@ -181,7 +186,7 @@ export class SimConnection {
     this.#cutsNextFrame = cuts;
   }
 
-  /** Carries a frame from one end to the other, as the link allows. */
+  /** Sends a frame to the other end, subject to the link's delays and faults. Returns false if the link refuses the frame. */
   send(from: ConnectionEnd, frame: Uint8Array): boolean {
     const network = this.#network;
     const to = this.#otherEnd(from);
@@ -209,7 +214,7 @@ export class SimConnection {
     return true;
   }
 
-  /** Delivers the frames from `from` that a partition held back, after that partition has healed. */
+  /** Delivers the held frames that `from` sent during a network partition. Called when the partition heals. */
   releaseHeld(from: NodeId): void {
     for (const end of this.ends) {
       if (end.transport.id === from) continue;
@@ -217,7 +222,7 @@ export class SimConnection {
     }
   }
 
-  /** One end learns that the connection is closed. */
+  /** Notifies one end that the connection is closed. */
   close(end: ConnectionEnd, reason: string): void {
     if (!this.#isEstablished) return this.#fail();
     if (end.isOpen) {
@@ -228,7 +233,7 @@ export class SimConnection {
     if (!this.ends[0].isOpen && !this.ends[1].isOpen) this.#network.forget(this);
   }
 
-  /** The process at one end has died. The other end does not know yet. */
+  /** Marks the end of a dead process as closed, without notifying the other end. */
   abandon(transport: ConnectedLife): void {
     this.#isAbandoned = true;
     for (const end of this.ends) {
@@ -236,7 +241,7 @@ export class SimConnection {
     }
   }
 
-  /** One end closes the connection, and the other is told. */
+  /** Closes the connection from one end. The other end is notified after the network delay. */
   closeFrom(end: ConnectionEnd, reason: string): void {
     const other = this.#otherEnd(end);
     end.isOpen = false;

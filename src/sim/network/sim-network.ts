@@ -1,10 +1,10 @@
 /**
- * The network between simulated nodes: delays, loss, duplication, reordering, partitions.
+ * The network between simulated nodes, with delays, loss, duplication, reordering and partitions.
  *
- * Connections behave like TCP. If a peer's process dies, they are reset at once. A partition or a machine without power is noticed only
- * after a silence. Frames in flight are lost when their connection ends. Within a connection frames stay in order unless the link reorders
- * them. A frame is copied when it arrives, so nodes share no memory. If a sender changes a frame after `send`, the receiver sees a damaged
- * frame.
+ * Connections behave like TCP. If a peer's process dies, its connections are reset almost immediately. A network partition or a power loss
+ * is detected only by a timeout. Frames in flight are lost when their connection closes. Within a connection, frames stay in order unless
+ * the link reorders them. A frame is copied on arrival, so nodes share no memory. A sender that modifies a frame after `send` corrupts it
+ * for the receiver.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -18,7 +18,7 @@ import { SimTransport, type TransportNetwork } from './sim-transport.ts';
 import type { TraceLog } from '../kernel/trace-log.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 
-/** A silent connection is closed after a time from this range. */
+/** The range of the random timeout after which a silent connection is closed. */
 const silenceMicros = { min: 1_000_000, max: 6_000_000 };
 /** The connections of a dead process are reset within this time. */
 const resetMicrosMax = 2_000;
@@ -28,7 +28,7 @@ const staleResetMicrosMax = 500_000;
 export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   readonly scheduler: Scheduler;
   readonly random: SimRandom;
-  /** The conditions of all links that have none of their own. */
+  /** The default conditions, for links that `setLink` has not overridden. */
   conditions: LinkConditions;
   framesSent = 0;
   framesDelivered = 0;
@@ -37,7 +37,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   readonly traceLog: TraceLog | undefined;
   /** Called before each frame is sent. It may crash the sender, and the frame is then lost. */
   beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
-  /** The nodes to which a new incarnation connects. */
+  /** The nodes to which a newly started node connects. */
   members: readonly NodeId[];
   readonly #transports = new Map<NodeId, SimTransport>();
   readonly #connections = new Set<SimConnection>();
@@ -60,16 +60,16 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     this.traceLog = options.traceLog;
   }
 
-  /** Creates the transport for a new incarnation of a node. */
+  /** Creates the transport for a new incarnation of a node, that is, for one run of its process. */
   attach(options: {
     readonly self: Introduction;
     readonly scope: ProcessScope;
     readonly admission?: Admission;
-    /** All other members by default. */
+    /** The nodes to connect to; by default all other members. */
     readonly peers?: readonly NodeId[];
-    /** The cluster record that names the peers; by default the cluster's initial record. */
+    /** The version of the cluster record (membership and settings) that lists the peers; by default the initial version. */
     readonly record?: SimTransport['record'];
-    /** The latest compatibility level that this incarnation supports; by default the latest level of this release. */
+    /** The highest compatibility level (protocol and format version) that this process supports; by default the latest. */
     readonly speaks?: number | undefined;
   }): SimTransport {
     const { id } = options.self;
@@ -84,7 +84,9 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return transport;
   }
 
-  /** Called when a node's process has died. Its kernel resets the connections (`killed`), or cannot do so (`powerLost`). */
+  /**
+   * Called when a node's process has died. After `killed`, the operating system resets its connections. After `powerLost`, they time out.
+   */
   lifeEnded(id: NodeId, manner: 'killed' | 'powerLost'): void {
     const transport = this.#transports.get(id);
     this.#transports.delete(id);
@@ -112,7 +114,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return this.#linkConditions.get(linkName(from, to)) ?? this.conditions;
   }
 
-  /** Blocks one direction. The affected connections time out if the block lasts. */
+  /** Blocks traffic in one direction. The affected connections time out unless it is unblocked in time. */
   block(from: NodeId, to: NodeId, manner: Blocked = 'drop'): void {
     this.#blocked.set(linkName(from, to), manner);
     for (const connection of this.#connections) {
@@ -147,7 +149,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     }
   }
 
-  /** Heals all partitions, removes special link conditions, and cancels planned resets. */
+  /** Heals all partitions, restores the default conditions on all links, and cancels pending `cutNextFrame` faults. */
   heal(): void {
     for (const from of this.members) {
       for (const to of this.members) this.unblock(from, to);
@@ -168,42 +170,42 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     );
   }
 
-  /** Resets the connection of two nodes: frames in flight are lost. */
+  /** Resets the connection between two nodes. Frames in flight are lost. */
   reset(one: NodeId, other: NodeId): void {
     for (const connection of this.#connections) {
       if (connection.links(one, other)) this.#closeSoon(connection, resetMicrosMax, 'reset by the network');
     }
   }
 
-  /** Resets the connection of two nodes halfway through the next frame from `one` to `other`. */
+  /** Resets the connection between two nodes halfway through its next frame. */
   cutNextFrame(one: NodeId, other: NodeId): void {
     for (const connection of this.#connections) {
       if (connection.links(one, other)) connection.cutsNextFrame = true;
     }
   }
 
-  /** A frame was truncated. A partial frame is never delivered, so the receiver sees only the reset. */
+  /** Called when a frame is truncated. A partial frame is never delivered, so the receiver sees only the reset. */
   frameCut(connection: SimConnection): void {
     this.framesCut += 1;
     this.#closeSoon(connection, resetMicrosMax, 'reset in the middle of a frame');
   }
 
-  /** Connections that at least one end believes to be open, or that are being made. */
+  /** The number of connections that are being established, or that at least one end considers open. */
   get connections(): number {
     return this.#connections.size;
   }
 
-  /** Bytes of frames that partitions hold back. */
+  /** Total size of the frames held up by network partitions. */
   get heldBytes(): number {
     let bytes = 0;
     for (const connection of this.#connections) bytes += connection.heldBytes;
     return bytes;
   }
 
-  /** Tries to connect `from` to a peer; false if the peer does not answer. */
+  /** Starts connecting `from` to a peer. Returns false if the peer is unreachable or is already dialling `from`. */
   dial(from: SimTransport, to: NodeId): boolean {
     const target = this.#transports.get(to);
-    // If both nodes dialled at once, they would have two connections. So the second dialer waits.
+    // If two nodes dialled each other concurrently, they would get two connections. So the second attempt fails, and is retried later.
     if (target === undefined || !target.isListening || target.isDialling(from.id)) return false;
     if (this.blockedBetween(from.id, to) !== undefined || this.blockedBetween(to, from.id) !== undefined) {
       return false;
@@ -219,7 +221,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     this.#connections.delete(connection);
   }
 
-  /** A transport was stopped cleanly, so its peers are told. */
+  /** Called when a transport has stopped cleanly. Closes its connections and notifies its peers. */
   closed(transport: SimTransport): void {
     if (this.#transports.get(transport.id) === transport) this.#transports.delete(transport.id);
     for (const connection of [...this.#connections]) {
@@ -227,13 +229,13 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     }
   }
 
-  /** Tells the narrator and the trace what happened to a frame. */
+  /** Reports what happened to a frame to the run's readable log (the narrator) and its JSON trace. */
   tellFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
     this.narrator?.tellFrame(what, from, to, frame);
     this.traceLog?.addFrame(what, from, to, frame);
   }
 
-  /** Draws the travel time of a frame. */
+  /** Returns a random one-way delay for a frame. */
   delayMicros(from: NodeId, to: NodeId): number {
     const { delayMicrosMin, delayMicrosMax } = this.link(from, to);
     return this.random.skewed(delayMicrosMin, delayMicrosMax);
@@ -254,7 +256,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
       const silence = this.random.between(silenceMicros.min, silenceMicros.max);
       this.scheduler.after(silence, () => {
         const isSilent = connection.isAbandoned || this.isPairBlocked(connection);
-        if (isSilent) connection.close(end, `no answer for ${Math.round(silence / 1000)} ms`);
+        if (isSilent) connection.close(end, `timed out after ${Math.round(silence / 1000)} ms of silence`);
       });
     }
   }

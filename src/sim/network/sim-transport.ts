@@ -1,4 +1,7 @@
-/** The `Transport` of one incarnation of a simulated node. It keeps at most one connection to each peer, and redials automatically. */
+/**
+ * The `Transport` of one incarnation (process run) of a simulated node. It keeps at most one connection to each peer, and redials
+ * automatically.
+ */
 
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
@@ -31,9 +34,9 @@ export interface TransportNetwork {
   readonly random: SimRandom;
   /** Called before each frame is sent. It may crash the sender, and the frame is then lost. */
   beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
-  /** Tries to connect to a peer; false if the peer doesn't answer. */
+  /** Starts connecting to a peer. Returns false if the attempt fails immediately. */
   dial(from: SimTransport, to: NodeId): boolean;
-  /** The transport was stopped cleanly. */
+  /** Called when the transport has stopped cleanly. */
   closed(transport: SimTransport): void;
 }
 
@@ -42,11 +45,11 @@ interface OpenPeer {
   readonly end: ConnectionEnd;
   readonly identity: PeerIdentity;
   readonly speaks: number;
-  /** The time at which the last frame arrived, or the connection opened if none has arrived yet. */
+  /** When the last frame arrived. Before the first frame, when the connection opened. */
   lastHeardMicros: number;
 }
 
-/** Pause before a failed or lost connection is dialled again. It doubles from `min` up to `max`. */
+/** Backoff before redialling after a failed or lost connection. It doubles from `min` up to `max`. */
 const redialMicros = { min: 20_000, max: 1_000_000 };
 
 export class SimTransport implements Transport, ConnectedLife {
@@ -55,9 +58,9 @@ export class SimTransport implements Transport, ConnectedLife {
   readonly #network: TransportNetwork;
   readonly #admission: Admission;
   #peerIds: readonly NodeId[];
-  /** The cluster record that names the peers. */
+  /** The version of the cluster record (membership and settings) that lists the current peers. */
   record: PeersRecord & Partial<Pick<ClusterRecord, 'founding'>>;
-  /** The latest compatibility level that this node supports. */
+  /** The highest compatibility level (protocol and format version) that this node supports. */
   readonly speaks: number;
   readonly #open = new Map<NodeId, OpenPeer>();
   readonly #backoffMicros = new Map<NodeId, number>();
@@ -67,7 +70,7 @@ export class SimTransport implements Transport, ConnectedLife {
   constructor(options: {
     readonly self: Introduction;
     readonly scope: ProcessScope;
-    /** By default, a peer is checked against the incarnations seen since this transport started. */
+    /** Decides which incarnations of peers may connect. The default knows only the incarnations seen since this transport started. */
     readonly admission?: Admission;
     readonly network: TransportNetwork;
     readonly peers: readonly NodeId[];
@@ -108,7 +111,9 @@ export class SimTransport implements Transport, ConnectedLife {
     this.#peerIds = peers.map(({ id }) => id);
     for (const [id, { connection, end, identity, speaks }] of [...this.#open]) {
       if (this.isMember(id) && identity.founding === undefined && speaks >= record.level) continue;
-      const reason = this.isMember(id) ? 'an earlier version' : 'no member any more';
+      const reason = this.isMember(id)
+        ? 'the peer runs an earlier release'
+        : 'the peer is no longer a member';
       this.#open.delete(id);
       connection.closeFrom(end, reason);
       this.#handler?.onDisconnected(identity, reason);
@@ -156,7 +161,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return peer.speaks >= this.record.level;
   }
 
-  /** The cluster id that this node announces to a peer in the handshake; undefined if it has none yet. */
+  /** The cluster id that this node announces to a peer in the handshake; undefined if this node has no cluster id yet. */
   offerTo(peer: ConnectedLife): ClusterOffer | undefined {
     const { cluster } = this.#admission;
     if (cluster?.id === undefined) return undefined;
@@ -176,7 +181,8 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   /**
-   * Whether a peer announces the expected cluster id. Nodes of unknown clusters pass this check, and are refused later in the handshake.
+   * Whether a peer announces the expected cluster id. A node from an unrelated cluster passes this check, but is refused later in the
+   * handshake.
    */
   isOfCluster(peer: ConnectedLife): boolean {
     const region = this.#regionOf(peer);
@@ -200,7 +206,7 @@ export class SimTransport implements Transport, ConnectedLife {
     });
   }
 
-  /** Stores the incarnation of a peer; undefined if there is nothing to wait for. */
+  /** Stores a peer's incarnation. Returns a promise if the handshake must wait for a disk write, and otherwise undefined. */
   remember(peer: Introduction): Promise<void> | undefined {
     return this.#admission.remember(peer);
   }
@@ -212,14 +218,14 @@ export class SimTransport implements Transport, ConnectedLife {
     });
   }
 
-  /** How this node treats a node that is not its peer. */
+  /** Decides how the handshake treats a non-member, such as a removed node or a node from another region. */
   termsFor({ record: { founding } }: ConnectedLife): StrangerTerms {
     // Test transports without a cluster record all belong to one cluster.
     if (founding === this.record.founding) return { since: this.record.version };
     return strangerTerms(knownRegions(this.record), founding ?? 0);
   }
 
-  /** Called when a peer has refused this node because it does not know it as a member. */
+  /** Called when a peer has refused the connection because this node is not in the peer's member list. */
   unknownTo(peer: NodeId, recordVersion: number): void {
     this.scope.enter(() => {
       if (this.isListening) this.#handler?.onUnknown(peer, recordVersion);
@@ -236,7 +242,7 @@ export class SimTransport implements Transport, ConnectedLife {
     if (this.#admission.judge(from.self, () => false) !== undefined || !this.canSpeakWith(from)) return false;
     const held = this.#open.get(from.id);
     if (held !== undefined) {
-      // A peer dials again only after it gave up the old connection, even if this end has not noticed that.
+      // A peer redials only after abandoning the old connection, so that connection is dead even if this end has not noticed.
       this.#open.delete(from.id);
       held.connection.closeFrom(held.end, 'replaced by a new connection');
       this.#handler?.onDisconnected(held.identity, 'replaced by a new connection');
@@ -254,7 +260,10 @@ export class SimTransport implements Transport, ConnectedLife {
     return true;
   }
 
-  /** A connection was closed. A paused process learns of it later, perhaps after it has a new connection. */
+  /**
+   * Called when a connection has closed. A paused process handles this only when it resumes, and may have a new connection to the peer by
+   * then.
+   */
   lost(connection: SimConnection, peer: ConnectedLife, reason: string): void {
     this.scope.enter(() => {
       const held = this.#open.get(peer.id);

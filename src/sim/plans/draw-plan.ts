@@ -1,4 +1,4 @@
-/** Draws the plan of a run from its seed. */
+/** Generates the plan of a simulation run (cluster, workload and faults) from its seed. */
 
 import { defaultTiming, type Durability, type QuorumSettings } from '../../core/config.ts';
 import { ordinaryDisk } from '../disk/disk-latency.ts';
@@ -10,9 +10,9 @@ import { uniqueValueBytesMin } from '../clients/unique-value.ts';
 
 const dayMs = 86_400_000;
 
-/** Draws the plan of a run of `durable-writes`. */
+/** Generates a random plan for the `durable-writes` scenario. Other scenarios derive their plans from it. */
 export function drawPlan(random: SimRandom): SwarmPlan {
-  // Usually three nodes: each of them then owns every key, which reveals bugs soonest.
+  // Prefer three nodes. Every node then replicates every key, which reveals bugs soonest.
   const nodes = random.pick([3, 3, 3, 3, 3, 3, 1, 2, 4, 5, 6, 7, 8, 9]);
   const quorum = drawQuorum(random, Math.min(nodes, random.pick([3, 3, 5])));
   const frailNodes = random.below(4) === 0 ? frailNodesMax(quorum) : 0;
@@ -29,11 +29,11 @@ export function drawPlan(random: SimRandom): SwarmPlan {
       ...defaultTiming,
       requestTimeoutMs: random.pick([200, 500, 2_000]),
       hintRetryMsMax: random.pick([400, 2_000, 10_000]),
-      // Purging tombstones has its own scenario. The checkers of this scenario need every tombstone.
+      // Delay tombstone GC beyond the end of the run, because this scenario's checkers need every tombstone. A separate scenario tests GC.
       floorMs: dayMs,
       floorLagMs: dayMs,
     },
-    // This draw has its own stream, so that the plans of known seeds stay the same.
+    // Use a forked generator, so that this choice does not change the rest of the plan for existing seeds.
     hintedHandoff: random.fork('hints').below(6) !== 0,
     workload: drawWorkload(random),
     mixedKeys: 0,
@@ -47,13 +47,13 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     restartMicrosMax: random.pick([20_000, 500_000, 3_000_000]),
     segmentBytesMax: random.pick([4_096, 16_384, 65_536]),
     checkpointAfterBytes: random.pick([4_096, 32_768, 1_048_576]),
-    // These draws have their own streams, so that the plans of known seeds stay the same.
+    // Use forked generators, so that these choices do not change the rest of the plan for existing seeds.
     compactionDeadBytesMin: random.fork('compaction').pick([0, 0, 8_192, 65_536]),
     logTailBytes: random.fork('tail').pick([0, 2_048, 8_192]),
     ...drawUpgrade(random.fork('upgrade')),
   };
-  // Add the mixed workload (plain writes and atomic updates on the same keys) only where its guarantee holds: with fsynced writes, the
-  // latest compatibility level, and no disk rollbacks.
+  // Add the mixed workload (blind writes and atomic updates on the same keys) only if its guarantee applies. That requires fsynced writes,
+  // no nodes on an earlier release, and no disk rollbacks.
   const mayMix = durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;
   return mayMix && random.fork('mixed keys').below(4) === 0 ? { ...plan, mixedKeys: 18 } : plan;
 }
@@ -62,12 +62,12 @@ function drawUpgrade(random: SimRandom): Pick<SwarmPlan, 'upgradedAtMicros'> {
   return random.below(4) === 0 ? { upgradedAtMicros: random.pick([3_000_000, 15_000_000, 40_000_000]) } : {};
 }
 
-/** Draws the number of zones, usually 1. The draw has its own stream, which keeps known plans the same. */
+/** Picks the number of zones, usually 1. The caller passes a forked generator, so that existing seeds keep their plans. */
 function drawZones(random: SimRandom, nodes: number): number {
   return nodes >= 4 && random.below(3) === 0 ? random.between(2, nodes - 1) : 1;
 }
 
-/** Draws a quorum whose reads and writes overlap, usually the ordinary one. */
+/** Picks R and W such that R + W > N, favouring majority reads and the smallest such W. */
 function drawQuorum(random: SimRandom, n: number): QuorumSettings {
   const r = random.below(2) === 0 ? Math.ceil((n + 1) / 2) : random.between(1, n);
   const w = random.between(n - r + 1, random.below(2) === 0 ? n : n - r + 1);
@@ -97,7 +97,7 @@ function drawWorkload(random: SimRandom): Workload {
     contextPerMillion: random.pick([0, 500_000, 1_000_000]),
     burstMax: random.pick([1, 5, 20]),
     pauseMicrosMax: random.pick([50_000, 500_000, 1_500_000]),
-    // This draw has its own stream, so that the plans of known seeds stay the same.
+    // Use a forked generator, so that this choice does not change the rest of the plan for existing seeds.
     pipelinePerMillion: random.fork('pipelines').pick([0, 100_000, 400_000]),
   };
 }

@@ -1,8 +1,9 @@
 /**
- * The kinds of faults that may happen in a run, and how often a plan has each. `fault-injector.ts` causes them.
+ * The kinds of faults that a simulation run can have, and the probability that the run's plan enables each kind. `fault-injector.ts`
+ * injects them.
  *
- * Swarm testing (Groce et al., ISSTA 2012): each run switches some kinds on and others off. With all of them on, bugs that
- * need much of one kind and none of another would stay hidden.
+ * This is swarm testing (Groce et al., ISSTA 2012): each run enables a random subset of the kinds. If all kinds were always enabled, the
+ * runs would miss bugs that need many faults of one kind and none of another.
  */
 
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -12,29 +13,37 @@ interface Draw {
   readonly random: SimRandom;
   /** A coin flip. */
   readonly on: () => boolean;
-  /** Like `on`, but always false in a quarter of the runs. Those runs have no crashes, so hints alone must make all replicas equal. */
+  /**
+   * Like `on`, but always false in a quarter of the runs. Those runs have no crashes, so hinted handoff alone must make the replicas
+   * converge.
+   */
   readonly crash: () => boolean;
-  /** Whether disk operations may fail. False at the weaker durability levels, which give no guarantee after a failed fsync. */
+  /**
+   * Whether disk operations may fail. True only with durability `always`, because the other modes guarantee nothing after a failed fsync.
+   */
   readonly canFail: boolean;
   /** Whether the plan has frail nodes, whose disks may lose even fsynced data. */
   readonly isFrail: boolean;
 }
 
-/** Listed in the order in which they are drawn. A new kind must use its own random stream, so that existing seeds keep their plans. */
+/**
+ * For each kind of fault, a function that decides whether to enable it. They are called in this order. A new kind must use `random.fork`,
+ * so that existing seeds keep their plans.
+ */
 const kinds = {
   kills: ({ crash }) => crash(),
   powerLosses: ({ crash }) => crash(),
   powerLossesOfAll: ({ crash }) => crash(),
-  /** Crashes in the middle of running code, before some disk operation or send. */
+  /** A node crashes in the middle of an event, just before a disk operation or a network send. */
   armedCrashes: ({ crash }) => crash(),
   gracefulRestarts: ({ crash, on }) => crash() && on(),
-  /** All nodes are restarted one after the other, as an upgrade does. */
+  /** All nodes are restarted one after another, as in a rolling upgrade. */
   rollingRestarts: ({ crash, random }) => crash() && random.below(4) === 0,
   /** Power losses tear unsynced writes instead of dropping them all. */
   tornWrites: ({ on }) => on(),
   partitions: ({ on }) => on(),
   oneWayPartitions: ({ random }) => random.below(4) === 0,
-  /** Single links are much slower than others for a while, so writes reach some replicas late. */
+  /** Individual links are much slower than the others for a while, so writes reach some replicas late. */
   slowLinks: ({ on }) => on(),
   /** All links of one node are slow for a while, like those of an overloaded machine. */
   slowOwners: ({ random }) => random.below(4) === 0,
@@ -44,25 +53,27 @@ const kinds = {
   slowDisks: ({ random }) => random.below(4) === 0,
   /** Writes and fsyncs fail occasionally. After a failed fsync the process exits. */
   diskErrors: ({ crash, on, canFail }) => crash() && on() && canFail,
-  /** Reads fail, once or for a while. */
+  /** Disk reads fail, once or for a while. */
   readErrors: ({ crash, on, canFail }) => crash() && on() && canFail,
   /** Disks are full for a while. */
   fullDisks: ({ crash, on, canFail }) => crash() && on() && canFail,
-  /** Wall clocks are set forwards and backwards, by as much as nodes tolerate. */
+  /** Wall clocks jump forwards and backwards, within the skew that nodes tolerate. */
   clockJumps: ({ on }) => on(),
-  /** Wall clocks are set hours forwards or backwards, and corrected after a while. At most a minority is wrong at a time. */
+  /**
+   * Wall clocks jump forwards or backwards by hours, and are corrected after a while. Only a minority of the clocks is wrong at any time.
+   */
   clockSteps: ({ random }) => random.below(8) === 0,
-  /** All wall clocks are set hours forwards together, and corrected after a while. */
+  /** All wall clocks jump forwards by hours together, and are corrected after a while. */
   clockStepsOfAll: ({ random }) => random.fork('clocks').below(12) === 0,
-  /** One wall clock is set back by seconds, and stays behind until the faults end. Only `mixed-writes` switches it on. */
+  /** One wall clock is set back by seconds, and stays behind until fault injection ends. Only the `mixed-writes` scenario enables this. */
   clockLags: () => false,
   /** Bits flip in the durable log and checkpoints of frail nodes. */
   bitRot: ({ isFrail, on }) => isFrail && on(),
-  /** Frail nodes come back with an older state of their disk, as from a backup. */
+  /** Frail nodes restart with an older state of their disk, as if restored from a backup. */
   oldDisks: ({ isFrail, on }) => isFrail && on(),
-  /** Frail nodes come back with an empty disk. */
+  /** Frail nodes restart with an empty disk. */
   emptyDisks: ({ isFrail, on }) => isFrail && on(),
-  /** Fsyncs of frail nodes succeed but make nothing durable. Only a special plan switches it on. */
+  /** On frail nodes, fsync reports success but makes nothing durable. Randomly generated plans never enable this. */
   lyingSyncs: () => false,
 } satisfies Record<string, (draw: Draw) => boolean>;
 
@@ -71,7 +82,7 @@ export type FaultKinds = Readonly<Record<FaultKind, boolean>>;
 
 export const faultKinds = Object.keys(kinds) as FaultKind[];
 
-/** No fault of any kind. */
+/** All kinds of faults disabled. */
 export const noFaults: FaultKinds = faultsWith(() => false);
 
 export function drawFaults(

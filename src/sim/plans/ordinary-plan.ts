@@ -1,4 +1,4 @@
-/** The plan for measuring rates: five nodes, an ordinary workload, and about one fault a second. */
+/** A fixed simulation plan for benchmarks and statistics: five nodes, a typical workload, and about one fault per second. */
 
 import { defaultTiming } from '../../core/config.ts';
 import { ordinaryDisk } from '../disk/disk-latency.ts';

@@ -1,4 +1,4 @@
-/** Creates the cluster of a plan. */
+/** Creates the simulated cluster that a run's plan describes. */
 
 import { isNodeId, type Member, type NodeConfig, type NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
@@ -12,7 +12,7 @@ import type { OpenStore } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from './swarm-plan.ts';
 
-/** Tiny pages, so that a few dozen entries make a deep tree. */
+/** Tiny B+tree pages, so that a few dozen entries produce a deep tree. */
 export const shortPages: PageLimits = { pageBytesMax: 64, inlineBytesMax: 2 };
 
 /** Creates the nodes `n1` to `n<nodes>`, without starting them. */
@@ -28,7 +28,7 @@ export function plannedCluster(
   }: Pick<NodeConfig, 'groups' | 'caches'> & {
     /** The prefix of the node names. */
     readonly letter?: string;
-    /** The network of another cluster, for clusters that become regions of each other. */
+    /** An existing cluster's network to share, so that the two clusters can be linked as regions. */
     readonly network?: SimNetwork;
   } = {},
 ): SimCluster {
@@ -62,20 +62,23 @@ export function plannedCluster(
   });
 }
 
-/** An upgrade starts from the release that the run was given, or else from a level that the seed draws. */
+/**
+ * The plan's rolling upgrade, if any. It starts from `world.otherRelease`, or else from the current code limited to a random earlier
+ * compatibility level.
+ */
 function plannedUpgrade(world: World, { upgradedAtMicros }: SwarmPlan): ClusterOptions['upgrade'] {
   if (upgradedAtMicros === undefined) return undefined;
   const level = world.random.fork('earlier level').pick(drawnEarlierLevels);
   return { from: world.otherRelease ?? presentProgramAt(level), atMicros: upgradedAtMicros };
 }
 
-/** The member with this number, from 1. */
+/** Returns the plan's member with the given 1-based number. */
 export function plannedMember({ zones }: SwarmPlan, number: number, letter = 'n'): Member {
   const zone = zones === 1 ? '' : `machine ${((number - 1) % zones) + 1}`;
   return { ...memberNamed(`${letter}${number}`), zone };
 }
 
-/** An ordinary member with this name. */
+/** Returns a member with the given name, weight 1 and no zone. */
 export function memberNamed(name: string): Member {
   const id: NodeId | undefined = isNodeId(name) ? name : undefined;
   if (id === undefined) throw new StoreError('INTERNAL', `${name} is not a valid node id`);

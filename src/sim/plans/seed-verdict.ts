@@ -20,31 +20,31 @@ import type { TraceLog } from '../kernel/trace-log.ts';
 
 export interface SeedVerdict extends ScenarioReport {
   readonly seed: number;
-  /** Empty if the run did not finish. */
+  /** A hash of all events in the run; empty if the run did not finish. */
   readonly traceHash: string;
   readonly virtualMicros: number;
   readonly sometimes: Sometimes;
 }
 
 export interface SeedOptions {
-  /** Replaces the plan that the seed draws. With an equal plan the run is the same. */
+  /** Overrides the plan derived from the seed. Passing an identical plan reproduces the same run. */
   readonly plan?: SwarmPlan | undefined;
   readonly narrator?: Narrator | undefined;
   readonly traceLog?: TraceLog | undefined;
-  /** Receives all operations of the clients and their answers. */
+  /** Records all client operations and their outcomes. */
   readonly history?: History | undefined;
   /** Another release, which some nodes run instead of the current release. */
   readonly otherRelease?: OtherRelease | undefined;
 }
 
-/** The plan of a seed. It includes the scenario, which the seed draws too unless one is given. */
+/** Derives the plan from a seed. If `scenario` is omitted, the seed also selects the scenario. */
 export function planOfSeed(seed: number, scenario?: string): SwarmPlan {
   const random = new SimRandom(seed);
   const drawn = drawPlan(random.fork('plan'));
   return (scenario === undefined ? drawScenario(random) : scenarioNamed(scenario)).planFrom(drawn);
 }
 
-/** Runs one seed; call it from a macrotask. An error thrown by the run is reported as a violated guarantee too. */
+/** Runs one seed. Must be called from a macrotask. If the run throws, the error is reported as a violated guarantee. */
 export function judgeSeed(seed: number, options: SeedOptions = {}): SeedVerdict {
   const { narrator, traceLog, otherRelease, history = new History() } = options;
   const plan = options.plan ?? planOfSeed(seed);
@@ -56,7 +56,7 @@ export function judgeSeed(seed: number, options: SeedOptions = {}): SeedVerdict 
     );
     assert(
       sometimes.read('agreement.bugs') === 0,
-      'no round breaks an invariant; the trace logs it as agreement.bug',
+      'Paxos rounds must not violate an invariant; search the trace for agreement.bug',
     );
     return { seed, traceHash, virtualMicros, sometimes, ...result };
   } catch (error) {
@@ -68,7 +68,7 @@ export function judgeSeed(seed: number, options: SeedOptions = {}): SeedVerdict 
   }
 }
 
-/** Opens log-structured stores with the sizes of a plan. */
+/** Returns a function that opens a log-structured store with the plan's durability mode and size limits. */
 export function logStoreOf(plan: SwarmPlan): OpenStore {
   return ({ config, disk, clock, random, observer, onFailed, otherRelease, caches }) =>
     (otherRelease?.openLogStore ?? openLogStore)({
@@ -80,7 +80,7 @@ export function logStoreOf(plan: SwarmPlan): OpenStore {
       checksum: crc32,
       partitions: config.partitions,
       durability: plan.durability,
-      // A node of another release doesn't tell its store which keys keep siblings.
+      // Set here because a node that runs another release does not pass the sibling key prefixes to its store.
       siblings: new SiblingKeys(config.siblings),
       valueBytesMax: config.valueBytesMax,
       segmentBytesMax: plan.segmentBytesMax,

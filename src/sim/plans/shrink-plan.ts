@@ -1,10 +1,10 @@
 /**
- * Finds a smaller plan that still violates a guarantee.
+ * Shrinks a failing simulation plan (cluster, workload and faults) to a smaller plan that still violates a guarantee.
  *
- * The search is greedy. It tries one reduction at a time, such as disabling a kind of fault, using fewer nodes, clients, operations or
- * keys, or making the network healthy. It keeps a reduction if the run still fails, and stops when no reduction does. A smaller plan
- * produces a different history from the same seed, so each plan is tried with several seeds. This is delta debugging (Zeller and
- * Hildebrandt 2002) on a structure whose parts are known.
+ * The search is greedy. It tries one reduction at a time: disabling a kind of fault, removing network faults, or using fewer nodes,
+ * clients, operations or keys. It keeps a reduction if the run still fails, and stops when no remaining reduction preserves the failure. A
+ * smaller plan produces a different history from the same seed, so each plan is tried with several seeds. This is delta debugging (Zeller
+ * and Hildebrandt 2002), applied to the fields of the plan.
  */
 
 import { defaultTiming } from '../../core/config.ts';
@@ -15,7 +15,7 @@ import { frailNodesMax, type SwarmPlan, type Workload } from './swarm-plan.ts';
 
 /** A plan that is smaller in one respect. */
 export interface Reduction {
-  /** The reduction, for a progress line. */
+  /** A description of the reduction, for progress output. */
   readonly what: string;
   readonly plan: SwarmPlan;
 }
@@ -29,8 +29,8 @@ export interface ShrunkPlan {
 }
 
 /**
- * Shrinks until every further reduction makes the failure disappear, or `isOver` returns true. `failingSeed` runs a plan with some seeds,
- * beginning with the seed of the smallest failure so far, and returns a seed that fails, if any.
+ * Shrinks the plan until every further reduction makes the failure disappear, or `isOver` returns true. `failingSeed` must run a plan with
+ * several seeds and return a seed that fails, if any. It starts with `firstSeed`, which reproduced the smallest failure so far.
  */
 export async function shrinkPlan(options: {
   readonly plan: SwarmPlan;
@@ -42,7 +42,7 @@ export async function shrinkPlan(options: {
   let { plan, seed } = options;
   let tried = 0;
   let kept = 0;
-  // The position wraps around, so a reduction that has just failed to help is tried again last.
+  // Cycle through the reductions, so that an unsuccessful reduction is retried only after all the others.
   let position = 0;
   let failuresInARow = 0;
   for (;;) {
@@ -65,7 +65,7 @@ export async function shrinkPlan(options: {
   return { plan, seed, tried, kept };
 }
 
-/** All reductions by one step, the most effective first. Each plan is strictly smaller. */
+/** Lists all single reductions of a plan, the most effective first. Each yields a strictly smaller plan. */
 export function reductionsOf(plan: SwarmPlan): Reduction[] {
   const reductions: Reduction[] = [];
   const add = (what: string, change: Partial<SwarmPlan>): void => {
@@ -79,7 +79,7 @@ export function reductionsOf(plan: SwarmPlan): Reduction[] {
 
 type Add = (what: string, change: Partial<SwarmPlan>) => void;
 
-/** Adds the reductions of faults: no faults, each kind alone, and each kind removed. */
+/** Adds the fault reductions: disabling all kinds of faults, keeping only one kind, or disabling one kind. */
 function addFaults(plan: SwarmPlan, add: Add): void {
   const on = faultKinds.filter((kind) => plan.faults[kind]);
   const only = (kinds: readonly FaultKind[]): FaultKinds => {
@@ -100,7 +100,7 @@ function addSizes(plan: SwarmPlan, add: Add): void {
     const bounded = (count: number): number => Math.min(count, fewer);
     const { n, r, w } = quorum;
     const less = { n: bounded(n), r: bounded(r), w: bounded(w) };
-    // With fewer copies, fewer disks may lose data.
+    // Fewer replicas tolerate fewer frail nodes (nodes that may lose durable data). Skip the size if the plan has too many of them.
     if (plan.frailNodes > frailNodesMax(less)) continue;
     add(`nodes ${fewer}`, { nodes: fewer, quorum: less });
   }

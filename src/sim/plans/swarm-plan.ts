@@ -1,6 +1,6 @@
 /**
- * The plan of a run: cluster, quorum, workload, and the kinds of faults that are on. `draw-plan.ts` draws one
- * from a seed; a scenario file holds one.
+ * The plan of a simulation run: its cluster, quorum, workload, and enabled kinds of faults. A plan is generated from a seed
+ * (`draw-plan.ts`) or loaded from a scenario file.
  */
 
 import type { Durability, NodeConfig, QuorumSettings, Timing } from '../../core/config.ts';
@@ -12,21 +12,21 @@ export interface Workload {
   readonly clients: number;
   readonly operationsPerClient: number;
   readonly keys: number;
-  /** The skew of the keys: the i-th is chosen i^exponent times less often than the first. */
+  /** The skew of key popularity: key i is chosen with a probability proportional to 1 / i^exponent. */
   readonly zipfExponent: number;
   readonly putPerMillion: number;
   readonly deletePerMillion: number;
   readonly valueBytesMin: number;
   readonly valueBytesMax: number;
-  /** Puts with a value that expires, within `expiryMsMax`. */
+  /** The share of puts that have a TTL, which is at most `expiryMsMax`. */
   readonly expiryPerMillion: number;
   readonly expiryMsMax: number;
   /** The share of writes that carry a causal context: the newest version of the key that their client has seen. */
   readonly contextPerMillion: number;
-  /** Operations in a row without a pause of the client. */
+  /** Maximum number of operations that a client runs without pausing. */
   readonly burstMax: number;
   readonly pauseMicrosMax: number;
-  /** The share of client iterations that send a pipeline: several requests, for different keys, to one node at once. */
+  /** The share of client iterations that pipeline several requests for different keys to one node. */
   readonly pipelinePerMillion: number;
 }
 
@@ -41,7 +41,7 @@ export interface SwarmPlan {
   readonly quorumMode: NodeConfig['quorumMode'];
   readonly durability: Durability;
   readonly timing: Timing;
-  /** Without hints, anti-entropy alone must repair the replicas that missed writes. */
+  /** Whether hinted handoff is enabled. If not, anti-entropy alone must repair the replicas that missed writes. */
   readonly hintedHandoff: boolean;
   readonly workload: Workload;
   /** The number of keys for the mixed workload (`mixed-load.ts`), which runs alongside the scenario's own workload: 0, or at least 2. */
@@ -52,16 +52,19 @@ export interface SwarmPlan {
   readonly clockDriftPerMillionMax: number;
   readonly faults: FaultKinds;
   /**
-   * End of the upgrade: until then, each start of a node picks the current or an earlier release. Absent if all nodes run the current
-   * release from the beginning.
+   * The time at which the upgrade completes. Until then, a node that starts runs either the current or an earlier release. Absent if all
+   * nodes always run the current release.
    */
   readonly upgradedAtMicros?: number | undefined;
-  /** The first `frailNodes` nodes have disks that may lose durable data. With W or more of them, no guarantee holds. */
+  /**
+   * The number of frail nodes, whose disks may lose durable data. They are the first nodes of the cluster. With W or more of them, no
+   * guarantee holds.
+   */
   readonly frailNodes: number;
-  /** The average pause between two faults of one kind. */
+  /** The average interval between two faults of the same kind. */
   readonly faultPauseMicros: number;
   readonly restartMicrosMax: number;
-  /** Log segments are small, so that rotation, compaction and checkpoints happen in every run. */
+  /** Maximum size of a log segment. It is kept small, so that rotation, compaction and checkpoints happen in every run. */
   readonly segmentBytesMax: number;
   readonly checkpointAfterBytes: number;
   /** The log is compacted once it has this many dead bytes. */
@@ -71,26 +74,29 @@ export interface SwarmPlan {
 }
 
 /**
- * The maximum number of frail nodes (whose disks may lose durable data) with which a cluster keeps all its guarantees. They must be fewer
- * than a write quorum, be a minority of the N replicas, and leave R replicas that have lost no acknowledged write.
+ * The maximum number of frail nodes (whose disks may lose durable data) that a cluster tolerates without losing any guarantee. There must
+ * be fewer than W of them, they must be a minority of the N replicas, and at least R replicas must not be frail.
  */
 export function frailNodesMax({ n, r, w }: QuorumSettings): number {
   return Math.max(0, Math.min(w - 1, n - r, Math.floor((n - 1) / 2)));
 }
 
-/** Whether disks lose durable data; only the disks of frail nodes ever do. A segment that is unreadable at startup is lost too. */
+/**
+ * Whether the plan's faults can destroy durable data on frail nodes. Read errors count, because a segment that is unreadable at startup is
+ * lost.
+ */
 export function losesDurableBytes(plan: SwarmPlan): boolean {
   const { bitRot, oldDisks, emptyDisks, lyingSyncs, readErrors } = plan.faults;
   return plan.frailNodes > 0 && (bitRot || oldDisks || emptyDisks || lyingSyncs || readErrors);
 }
 
-/** Whether a power loss may destroy acknowledged writes, as `interval` and `never` allow. */
+/** Whether a power loss may destroy acknowledged writes, which the durability modes `interval` and `never` allow. */
 export function powerTakesWrites(plan: SwarmPlan): boolean {
   const { powerLosses, powerLossesOfAll, armedCrashes } = plan.faults;
   return plan.durability.mode !== 'always' && (powerLosses || powerLossesOfAll || armedCrashes);
 }
 
-/** Whether hints may count towards R and W. Then a read may miss an acknowledged write until the hints are delivered. */
+/** Whether hints may count towards R and W. If so, a read may miss an acknowledged write until the hints are delivered. */
 export function isSloppy({ quorumMode, nodes, quorum }: SwarmPlan): boolean {
   return quorumMode === 'sloppy' && nodes > quorum.n;
 }

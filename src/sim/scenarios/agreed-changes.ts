@@ -1,12 +1,12 @@
 /**
- * Scenario: atomic updates of a few keys through any node, mixed with plain writes, deletes and reads. Meanwhile nodes crash or lose their
- * disks, and clocks and networks fail according to the seed's fault plan.
+ * Scenario: atomic updates of a few keys through any node, mixed with blind writes, deletes and reads. Meanwhile the seed's fault plan
+ * crashes nodes, wipes disks, and disturbs clocks and the network.
  *
- * Under a sloppy quorum, a plain write counts as taking effect later or never, and reads ask for a strict quorum. In half of the runs the
- * keys are moved into a key group during the run.
+ * If the plan uses a sloppy quorum, even an acknowledged blind write is recorded as having an unknown outcome. Reads always use a strict
+ * quorum. In half of the runs, the keys are moved into a key group (keys stored as one record) during the run.
  *
- * After an unknown outcome, a client retries and names its earlier attempts. At the end all faults are undone, and no Paxos promise may be
- * left.
+ * After an unknown outcome, a client retries and passes the ids of its earlier attempts, so that the update is applied at most once. At the
+ * end all faults are healed, and no Paxos promise may remain outstanding.
  */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
@@ -52,14 +52,14 @@ export const agreedChanges: Scenario = {
 };
 
 /**
- * Adjusts the drawn plan: reads need a majority, and only as many disks may lose data as the quorums tolerate. The durability level stays
- * as drawn, because Paxos state is fsynced at every level.
+ * Adjusts the random plan so that reads need a majority, and only as many disks may lose data as the quorums tolerate. The durability mode
+ * is unchanged, because Paxos state is fsynced in every mode.
  */
 function withAgreedChanges(plan: SwarmPlan): SwarmPlan {
   const sound = withMajorityReads(plan);
   const frailNodes = Math.min(plan.frailNodes, frailNodesMax(sound.quorum));
-  // A node with an empty disk has no vote. But a rolled-back disk is trusted until its node meets a peer that knows a later incarnation, so
-  // that fault stays off.
+  // Empty disks are safe, because such a node does not vote in Paxos. Disk rollbacks stay disabled, because a rolled-back node keeps voting
+  // until it connects to a peer that detects the rollback.
   const { emptyDisks, bitRot } = plan.faults;
   const faults = {
     ...sound.faults,
@@ -76,7 +76,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const operations: ListOperation[] = [];
   const run = { world, cluster, plan, operations, history, homes: homesOf(world), isSloppy: isSloppy(plan) };
   const mixed = new MixedLoad(run);
-  // Update each key through Paxos first, since plain writes to a key that Paxos has never updated have weaker guarantees.
+  // Update each key through Paxos first. Until a key has had a Paxos update, blind writes to it have weaker guarantees.
   const first = new ListClient(run, random.fork('first changes'));
   for (let key = 0; key < keys; key++) await first.repeat(keyName(key), 'append');
   const work = (_: unknown, index: number): Promise<void> =>
@@ -98,7 +98,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     for (const kind of ['read', 'append', 'read'] as const) {
       const operation = await last.do(keyName(key), kind);
       if (operation.endMicros === undefined)
-        troubles.push(`the last ${kind} of ${keyName(key)} had no answer`);
+        troubles.push(`the final ${kind} on ${keyName(key)} did not succeed`);
     }
   }
   troubles.push(...(await rest(run)));
@@ -109,7 +109,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   });
 }
 
-/** The report of a run that changed lists. */
+/** Builds the report of a run whose clients updated lists. */
 export function reportOf(
   operations: readonly ListOperation[],
   { troubles, broken, faults }: Pick<ScenarioReport, 'broken' | 'faults'> & { readonly troubles: string[] },
@@ -128,17 +128,17 @@ interface Run extends AgreeingRun {
   readonly operations: ListOperation[];
   /** Whether hints may count towards R and W. */
   readonly isSloppy: boolean;
-  /** Changes a list through a node; `changeList` by default. */
+  /** Sends an atomic update of a list to a node; `changeList` by default. */
   readonly ask?: typeof changeList;
 }
 
-/** An update of a list, which can also be sent as JSON. */
+/** A request to update a list. It is JSON-serialisable. */
 export interface ListRequest extends Pick<ListOperation, 'id' | 'key' | 'kind'> {
   readonly isTree: boolean;
   readonly retryOf?: readonly Dot[];
 }
 
-/** A client that makes atomic updates of lists, and retries if an outcome is unknown. */
+/** A client that updates lists atomically, and retries if an outcome is unknown. */
 export class ListClient {
   readonly #run: Run;
   readonly #random: SimRandom;
@@ -171,7 +171,7 @@ export class ListClient {
     }
   }
 
-  /** Repeats an operation until it has an answer. */
+  /** Repeats an operation until it succeeds. */
   async repeat(key: string, kind: ListOperation['kind']): Promise<void> {
     while ((await this.do(key, kind)).endMicros === undefined) await this.#run.world.sleep(1_000_000);
   }
@@ -191,7 +191,7 @@ export class ListClient {
       if (shown !== undefined) operation.shown = shown;
     };
     if (kind === 'read') await this.#read(operation, end);
-    // Half of the writes that don't depend on the old value are plain writes.
+    // A replace does not depend on the old value, so send half of them as blind writes.
     else if (kind === 'replace' && this.#random.below(2) === 0) await this.#put(operation, end);
     else await this.#change(operation, end);
     this.#tell(operation);
@@ -219,7 +219,7 @@ export class ListClient {
       return read;
     });
     if (outcome.kind === 'found') {
-      // If a part of the value is unavailable now, the read has no answer.
+      // If some pages of the value are unavailable, the read is recorded as unanswered.
       if (list !== undefined) end({ dot: outcome.version.dot, list });
     }
     // Once its tombstone is purged, a deleted key has no version to record.
@@ -276,7 +276,7 @@ function decisionOn(
   return { change: { kind: 'keep' }, answer: list };
 }
 
-/** Whether a list is stored as a B+tree, in clusters that support B+tree values. */
+/** Whether the list at this key is stored as a B+tree, provided that the cluster supports B+tree values. */
 function isLong(key: string): boolean {
   return /[13579]$|^long/.test(key);
 }

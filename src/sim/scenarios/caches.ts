@@ -1,10 +1,10 @@
 /**
- * Scenario: a cache is filled repeatedly while clients read some of its keys constantly. Nodes crash, are cut off and are upgraded, and
+ * Scenario: a cache is filled repeatedly while clients constantly read a few hot keys. Nodes crash, are partitioned and are upgraded, and
  * their networks and disks fail. One node is unreachable while the eviction cutoff (the timestamp up to which versions count as evicted)
  * advances.
  *
- * After the last fault the cache is filled several more times. At the end all replicas must hold the same versions, within the size of the
- * cache. Keys in use must still exist, and no read may have returned an evicted key.
+ * After the last fault, the cache is filled several more times. At the end, all replicas must hold the same versions, and the cache must be
+ * within its size limit. The hot keys must still exist, and no read may have returned an evicted key.
  */
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
@@ -38,7 +38,10 @@ const prefix = 'key-';
 const bytesMax = 6_000;
 const usedKeys = ['key-used-1', 'key-used-2', 'key-used-3'];
 const valueBytes = 200;
-/** Enough keys to fill the cache four times. They are written slowly, so that the cache can renew the keys in use meanwhile. */
+/**
+ * The number of keys written after the last fault, enough to fill the cache several times. They are written slowly, so that the cache has
+ * time to renew (rewrite) the hot keys before it would evict them.
+ */
 const laterKeys = 90;
 const writePauseMicros = second;
 const keysThatFill = 30;
@@ -52,7 +55,7 @@ function planFrom(drawn: SwarmPlan): SwarmPlan {
   const workload = {
     ...plan.workload,
     keys: Math.max(plan.workload.keys, 100),
-    // Without this, few values are large enough to fill the cache.
+    // Use the same value size in every run, so that the workload reliably fills the cache.
     valueBytesMax: 400,
     deletePerMillion: 50_000,
     expiryPerMillion: 100_000,
@@ -113,7 +116,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** Cuts one node off until the others have evicted all keys that it has. Then clients read these keys. */
+/** Isolates one node until the other nodes have evicted all the keys that it stores. Then reconnects it and reads those keys. */
 async function takeOneAway(world: World, cluster: SimCluster, history: History): Promise<void> {
   if (cluster.nodes.length === 1) return;
   const random = world.random.fork('away');
@@ -141,7 +144,7 @@ async function takeOneAway(world: World, cluster: SimCluster, history: History):
   }
 }
 
-/** Reads some keys constantly, like a user of a cache. */
+/** A cache client that reads the hot keys (`usedKeys`) in a loop. */
 class Reader {
   isStopped = false;
   readonly #world: World;
@@ -177,14 +180,14 @@ class Reader {
   }
 }
 
-/** Records each eviction cutoff once so many nodes know it that every read quorum includes one of them. */
+/** Records each eviction cutoff as soon as every possible read quorum includes a node that knows it. */
 class CutWatch {
   isStopped = false;
   readonly cuts: AgreedCut[] = [];
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #needed: number;
-  /** The latest cutoff of each node. It is on disk, so it survives a crash. */
+  /** The latest cutoff known to each node. Entries are kept while a node is down, because the node stores its cutoff on disk. */
   readonly #known = new Map<string, number>();
 
   constructor(world: World, cluster: SimCluster, { nodes, quorum }: SwarmPlan) {
@@ -209,7 +212,7 @@ class CutWatch {
   }
 }
 
-/** Bytes of the keys and values in the cache, counted at the first owner of each partition. */
+/** Total size of the keys and values in the cache, measured on the first replica of each partition. */
 async function bytesHeld(cluster: SimCluster, { partitions }: SwarmPlan): Promise<number> {
   let bytes = 0;
   for (let partition = 0; partition < partitions; partition++) {

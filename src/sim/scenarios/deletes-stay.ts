@@ -1,11 +1,10 @@
 /**
- * Scenario: tombstones are purged, but deleted keys do not come back. Clients put, delete and let values expire while the tombstone GC
- * watermark (the "floor") advances every few hundred milliseconds. Nodes crash and networks fail. One node is cut off for a hundred of
- * these periods. It comes back with its own disk or, if the quorum tolerates a lost disk, with a snapshot of its disk from an earlier
- * incarnation.
+ * Scenario: tombstones are purged, but deleted keys are never resurrected. Clients put, delete and let values expire while the tombstone GC
+ * watermark (the "floor") advances every few hundred milliseconds. Nodes crash and networks fail. One node is isolated for a hundred of
+ * these GC intervals. It rejoins with its current disk or, if the quorum tolerates a lost disk, with an old snapshot of its disk.
  *
- * At the end all faults are undone, the watermark passes the last write, every key is read, and the disks are searched for remains of
- * deleted keys. Earlier reads are checked too, unless the quorum is sloppy.
+ * At the end, all faults are healed and the watermark passes the last write. Then every key is read, and the disks are searched for traces
+ * of deleted keys. Reads from earlier in the run are checked too, unless the quorum is sloppy.
  */
 
 import { clientLimits } from '../../frontends/client-limits.ts';
@@ -44,17 +43,17 @@ const rarePaths = [
   'store.compacted',
 ];
 
-/** Keys that are written before the snapshot of the old disk, and deleted and purged after it. */
+/** Keys that are written before the disk snapshot is taken, and are deleted and purged afterwards. */
 const onceKeys = Array.from({ length: 5 }, (_, index) => `once-${index}`);
 
 const floorMs = 300;
-/** How long one node is cut off, in multiples of `floorMs`. */
+/** How long the isolated node stays unreachable, in multiples of `floorMs`. */
 const awayPeriods = 100;
 const forgottenWithinMicros = 60_000_000;
 
 export const deletesStayScenario: Scenario = { name: 'deletes-stay', rarePaths, planFrom: withFloors, play };
 
-/** Adjusts the drawn plan: many deletes, a fast-advancing tombstone GC watermark, and no randomly injected loss of durable data. */
+/** Adjusts the random plan to have many deletes, a fast-advancing tombstone GC watermark, and no faults that destroy durable data. */
 export function withFloors(plan: SwarmPlan): SwarmPlan {
   const requestTimeoutMs = Math.min(plan.timing.requestTimeoutMs, 500);
   const { workload, faults } = plan;
@@ -77,7 +76,7 @@ export function withFloors(plan: SwarmPlan): SwarmPlan {
     },
     faults: {
       ...faults,
-      // Compaction does not rewrite unreadable records, so they would stay on the disk.
+      // Compaction cannot rewrite a segment with unreadable records, so deleted keys would stay on the disk.
       readErrors: false,
       clockSteps: false,
       clockStepsOfAll: false,
@@ -127,7 +126,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** Cuts one node off while the others continue, and brings it back. */
+/** Isolates one node while the rest of the cluster keeps serving, and then reconnects it. */
 class NodeAway {
   readonly #world: World;
   readonly #cluster: SimCluster;
@@ -145,7 +144,7 @@ class NodeAway {
     this.#client = new SimClient({ world, history, random: this.#random.fork('travel') });
     this.#valueBytes = options.plan.workload.valueBytesMin;
     const { quorum, mixedKeys } = options.plan;
-    // A rolled-back disk has lost its Paxos promises, on which atomic updates depend.
+    // Never roll back a disk under the mixed workload: the node would lose Paxos promises that atomic updates depend on.
     this.#mayLoseItsDisk = frailNodesMax(quorum) > 0 && mixedKeys === 0 && this.#random.below(2) === 0;
   }
 
@@ -189,8 +188,8 @@ class NodeAway {
   }
 
   /**
-   * Snapshots the disk and then restarts the node, so that the snapshot predates the latest incarnation that peers know. Peers rely on that
-   * to detect the rollback.
+   * Snapshots the disk and then restarts the node. Peers detect a rollback by comparing incarnation numbers, which increase with every
+   * restart, so the snapshot must predate the latest restart.
    */
   async #snapshotOfAnEarlierLife(node: SimNode): Promise<DiskSnapshot> {
     const old = node.snapshotDisk();
@@ -201,7 +200,8 @@ class NodeAway {
   }
 
   /**
-   * Deletes the keys of the old disk, and waits until every other node has purged their tombstones. Only then may the old disk come back.
+   * Deletes `onceKeys`, which the disk snapshot contains, and waits until every other node has purged their tombstones. The snapshot is
+   * restored only after that.
    */
   async #deleteAndForget(node: SimNode): Promise<void> {
     await this.#writeAll('delete');
@@ -239,7 +239,7 @@ async function tombstonesOf(
       // A value that expired after the GC watermark reads as missing, but is legitimately still stored.
       const held = new Set(entries.map(({ key }) => decoder.decode(key)));
       await store?.compactNow();
-      // A corrupt segment may have to stay as it is.
+      // Skip the search if a segment may be corrupt, because compaction may be unable to rewrite it.
       const mayBeDamaged = faults.diskErrors || faults.fullDisks;
       const isDamaged = mayBeDamaged || (store?.status().quarantined.length ?? 0) > 0;
       const paths = isDamaged ? [] : disk.paths();
@@ -254,7 +254,10 @@ async function tombstonesOf(
   );
 }
 
-/** Whether a log file contains a record or a drop entry for the key. Looks for the key preceded, at the right offset, by its length. */
+/**
+ * Whether the text of a log segment mentions the key, in a record or in a drop entry (a local removal). A match counts only if the key's
+ * length precedes it at the expected offset.
+ */
 function hasName(text: string, key: string): boolean {
   for (let at = text.indexOf(key); at >= 0; at = text.indexOf(key, at + 1)) {
     if (text.charCodeAt(at - 5) === key.length || text.charCodeAt(at - 1) === key.length) return true;

@@ -1,12 +1,13 @@
 /**
- * Scenario: no acknowledged write is lost. Clients write while nodes crash or all lose power, and the network fails. Then all faults are
- * undone, a quiet phase passes, and every guarantee is checked.
+ * Scenario: no acknowledged write is lost. Clients write while nodes crash, the whole cluster loses power, and the network fails. Then all
+ * faults are healed, the cluster becomes quiescent, and every guarantee is checked.
  *
- * After the quiet phase all nodes lose power once more, to check that the values that were read are durable. They then restart from the log
- * alone, without checkpoints, to check that the index matches the disk.
+ * Next, all nodes lose power once more, to check that the values that were read are durable. They then restart from the log alone, without
+ * checkpoints, to check that the index matches the disk.
  *
- * A plan may weaken the guarantees, and the checks allow for exactly that: a power loss may destroy writes at a weaker durability level,
- * and quorums need not intersect while replicas lose data. After anti-entropy, all guarantees hold again.
+ * Some plans weaken the guarantees, and the checks are relaxed accordingly. Unless the durability mode is `always`, a power loss may
+ * destroy acknowledged writes. While replicas lose data, a read quorum may miss an acknowledged write. After anti-entropy, all guarantees
+ * hold again.
  */
 
 import type { Violation } from '../checkers/broken-promise.ts';
@@ -92,21 +93,25 @@ const rarePaths: readonly string[] = [
   'store.compacted',
 ];
 
-/** Maximum startup time of a node: it may have to wait two seconds for its wall clock to pass the timestamps that it may have issued. */
-const startWithinMicros = 5_000_000;
-/** A silent connection is closed within six seconds, and dialled again within one more. */
-const readyWithinMicros = 10_000_000;
-/** With healthy nodes a read takes some round trips and an fsync. */
-const servedWithinMicros = 200_000;
-/** Correct clocks differ by less than half a second, but a member's readings of the other clocks may be some seconds old. */
-const timestampToleranceMicros = 3_000_000;
-/** A clock that is never stepped is ahead by less than this, and so are its timestamps. */
-const clocksAheadMsMax = 600;
 /**
- * Timers of a paused process are late by the length of the pause, and there may be several pauses in a row.
+ * Maximum startup time of a node. It may have to wait two seconds, until its wall clock passes any timestamp that it issued before the
+ * restart.
  */
+const startWithinMicros = 5_000_000;
+/** Maximum time for all nodes to reconnect. A silent connection times out within six seconds, and is redialled within another second. */
+const readyWithinMicros = 10_000_000;
+/** Maximum read latency in a healthy cluster: a few round trips and an fsync. */
+const servedWithinMicros = 200_000;
+/**
+ * Writes that are further apart than this must get timestamps in real-time order. Correct clocks differ by less than half a second, but a
+ * node's readings of its peers' clocks may be several seconds old.
+ */
+const timestampToleranceMicros = 3_000_000;
+/** Upper bound on how far a node's clock and timestamps are ahead of true time, in runs without large clock jumps. */
+const clocksAheadMsMax = 600;
+/** The number of consecutive process pauses to allow for. Each pause delays the fsync timer by its full length. */
 const pausesInARow = 4;
-/** Repairs after the last reads are done within this time. */
+/** Time allowed for the read repairs that the final reads trigger. */
 const repairMicros = 5_000_000;
 
 export const durableWrites: Scenario = {
@@ -124,7 +129,7 @@ class DurableWrites {
   readonly #client: SimClient;
   readonly #mixed: MixedLoad;
   readonly #troubles: string[] = [];
-  /** Nodes whose disks may have lost durable data, so their copies prove nothing. */
+  /** Nodes whose disks may have lost durable data. The durability and index checks do not rely on their copies. */
   readonly #frail: ReadonlySet<string>;
 
   constructor({ world, plan, openStore, history }: ScenarioRun) {
@@ -150,7 +155,8 @@ class DurableWrites {
     if (haveStepped) letHoursPass(this.#world, this.#cluster);
     await this.#forgiveFailedDisks();
     await this.#rest();
-    // Before any read: anti-entropy must have repaired all versions that no hint delivered.
+    // Capture the replicas' state before any read can repair it. Anti-entropy alone must have delivered all versions that hinted handoff
+    // missed.
     const levelled = await this.#whatIsHeld();
     const firstReads = await this.#readAll({});
     const hints = this.#cluster.nodes.map((node) => ({ node: node.id, hints: node.store?.hints() ?? [] }));
@@ -213,7 +219,7 @@ class DurableWrites {
     };
   }
 
-  /** Lets clients work while faults happen, until both are done. */
+  /** Runs the client workload under fault injection. Stops injecting faults when the workload has finished. */
   async #letThingsFail(): Promise<{
     readonly bounds: LoadBounds;
     readonly samples: readonly LoadSample[];
@@ -232,7 +238,7 @@ class DurableWrites {
     );
     injector.stop();
     watch.stop();
-    // An impatient client may time out many times during one pause of a node, and leaves a request behind each time.
+    // A client with a short timeout may time out many times while a node is paused, and leaves a pending request on the node each time.
     const impatience = areImpatient ? { requestsOfClient: pauseMicrosMax / impatientMicrosMin } : {};
     const bounds = {
       clients: requestsAtOnceMax(workload) + 2 * this.#plan.mixedKeys,
@@ -249,15 +255,16 @@ class DurableWrites {
     const readQuorumsMeet = 2 * r > n;
     const holdersKeep = this.#frail.size === 0 && !powerTakesWrites(this.#plan);
     const registers = !isSloppy(this.#plan) && holdersKeep;
-    // A disk that fakes fsyncs or is rolled back also loses the stored upper bound of its node's timestamps. The node notices that only
-    // when it meets a peer.
+    // A disk that fakes fsyncs or is rolled back also loses the persisted upper bound on its node's timestamps. The node notices the loss
+    // only when it connects to a peer, so its timestamps may go backwards until then.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
     const forgetful: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#frail : new Set();
     return [
       ...noInventedValues({ history }),
       ...valuesExpireOnTime({ history }),
       ...(registers ? readsNeverGoBack({ history, readQuorumsMeet }) : []),
-      // A single node gives all writes increasing timestamps. With several nodes, each client knows only the versions that it has seen.
+      // Timestamps follow real time exactly only in a single-node cluster. With several nodes, a write is guaranteed to supersede only the
+      // versions that its client has seen.
       ...(registers && readQuorumsMeet
         ? keysAreRegisters({ history, stampsFollowTime: this.#plan.nodes === 1 })
         : []),
@@ -271,9 +278,9 @@ class DurableWrites {
   }
 
   /**
-   * Checks that writes succeed once the clocks are correct again, even if they were ahead before. The cluster adopts a future time as soon
-   * as two members have used or accepted it as a timestamp. So at most one node may refuse writes: after crashes, or a clock jump of
-   * milliseconds, it may be the only node that remembers the latest time.
+   * Checks that writes succeed after the clocks have been corrected, even if they were ahead before. If two members have issued or accepted
+   * a future timestamp, the whole cluster adopts that time. So at most one node may refuse writes. After crashes or a small clock jump,
+   * that node may be the only one that remembers the highest timestamp.
    */
   async #writeByRightClocks(): Promise<void> {
     const { nodes } = this.#cluster;
@@ -291,7 +298,7 @@ class DurableWrites {
     if (refusals.length > refusalsMax) this.#troubles.push(...refusals);
   }
 
-  /** A node may fail to start on a failing disk, so failed starts during the faults do not count. */
+  /** Discards the failed starts recorded during disk faults, because a node may legitimately fail to start on a failing disk. */
   async #forgiveFailedDisks(): Promise<void> {
     const { diskErrors, readErrors, fullDisks } = this.#plan.faults;
     if (!diskErrors && !readErrors && !fullDisks) return;
@@ -299,7 +306,7 @@ class DurableWrites {
     this.#cluster.failedStarts.length = 0;
   }
 
-  /** Waits until all nodes serve, within the guaranteed time, and are quiescent. */
+  /** Waits until all nodes are serving and the cluster is quiescent. Records a failure if a node misses its deadline. */
   async #rest(): Promise<void> {
     const [world, cluster] = [this.#world, this.#cluster];
     if (!(await this.#startAll())) return;
@@ -315,20 +322,21 @@ class DurableWrites {
     const { nodes, failedStarts } = this.#cluster;
     if (await this.#cluster.startAll(startWithinMicros)) return true;
     const down = nodes.filter((node) => node.api === undefined).map((node) => node.id);
-    this.#troubles.push(`not started in time: ${down.join(', ')}`, ...failedStarts);
+    this.#troubles.push(`these nodes did not start in time: ${down.join(', ')}`, ...failedStarts);
     return false;
   }
 
   /**
-   * Reads all data that may be corrupt. A flipped bit is found only when the record is read, and is then repaired from the other replicas.
-   * If reads may be served from memory, only a scrub finds it. Likewise, a record that had a read error, on any disk, counts as intact
-   * again only after a successful read.
+   * Reads all data that may be corrupt, to trigger its repair. A flipped bit is detected only when the record is read from disk, and the
+   * record is then repaired from the other replicas. Likewise, on any node, a record that had a read error is treated as corrupt until it
+   * is read successfully.
    */
   async #readFrailDisks(): Promise<void> {
     const { faults, logTailBytes } = this.#plan;
     const frail = this.#cluster.nodes.filter(({ id }) => faults.readErrors || this.#frail.has(id));
     await readKeys(frail, keyNames(this.#plan.workload));
-    // Only a scrub reads the keys of the mixed workload, and the on-disk copy of a log tail that is cached in memory.
+    // The reads above skip the keys of the mixed workload, and do not touch the disk for records in the cached log tail. A scrub covers
+    // both.
     if (logTailBytes > 0 || this.#plan.mixedKeys > 0) await scrubAll(frail);
   }
 
@@ -343,9 +351,9 @@ class DurableWrites {
     await this.#rest();
   }
 
-  /** Starts the nodes without their checkpoints, whose content is also in the log. */
+  /** Restarts all nodes without their checkpoints, so that they rebuild their indexes from the log. Returns the indexes. */
   async #startFromLogAlone(): Promise<readonly IndexOfNode[]> {
-    this.#world.narrator?.tell('all nodes are killed, and start from their logs alone');
+    this.#world.narrator?.tell('all nodes are killed, and restart from their logs without checkpoints');
     for (const node of this.#cluster.nodes) {
       node.crash({ kind: 'killed', unsynced: 'lose' });
       for (const path of node.disk.paths()) {
@@ -356,7 +364,7 @@ class DurableWrites {
     return await this.#indexes();
   }
 
-  /** Each node's index, except for nodes with frail disks. */
+  /** Returns the index of each node, except for nodes whose disks may have lost durable data. */
   async #indexes(): Promise<IndexOfNode[]> {
     const nodes = this.#cluster.nodes.filter(({ id }) => !this.#frail.has(id));
     return await Promise.all(nodes.map((node) => indexOf(node)));
@@ -392,7 +400,7 @@ class DurableWrites {
     return { samples: new LoadWatch({ world, cluster }).look(), network };
   }
 
-  /** Counts rare events that only the network or the history reveals. */
+  /** Adds coverage counts for rare events that are visible only in the simulated network or the client history. */
   #countRarePaths(): void {
     const { sometimes } = this.#world;
     sometimes.count('network.frame-cut', this.#cluster.network.framesCut);
@@ -403,8 +411,8 @@ class DurableWrites {
   }
 
   /**
-   * Whether most clocks are correct and every write needs a majority. Then every write gets its timestamp from a node that is in contact
-   * with other nodes.
+   * Whether most clocks are correct and every write needs a majority of the nodes. If so, an isolated node with a wrong clock cannot get a
+   * write acknowledged.
    */
   #mostClocksAreRight(): boolean {
     const { nodes, quorum, faults } = this.#plan;
@@ -417,7 +425,7 @@ class DurableWrites {
   }
 }
 
-/** Maximum delay of an fsync: disks may be slow, and a paused process starts no fsync. */
+/** Maximum extra time that a scheduled fsync may need, allowing for slow disks and for process pauses. */
 function syncSlackMicros({ disk, faults }: SwarmPlan): number {
   const slowest = faults.slowDisks ? slowDisk : disk;
   const pauses = faults.pauses ? pausesInARow * pauseMicrosMax : 0;

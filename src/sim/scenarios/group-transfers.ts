@@ -1,8 +1,9 @@
 /**
- * Scenario: transactions that transfer amounts between keys of one key group, of several groups, and of no group
- * (`clients/group-transfers.ts`), under the faults of `agreed-changes`. `owners-move` runs the same transfers during membership changes.
+ * Scenario: transactions transfer amounts between keys (`clients/group-transfers.ts`), under the same faults as the `agreed-changes`
+ * scenario. The keys of a transaction may be in one key group (keys stored as one record), in different groups, or in no group. The
+ * `owners-move` scenario runs the same transfers during membership changes.
  *
- * At the end all replicas must hold the same versions, and every B+tree must have all its pages and few unused pages.
+ * At the end, all replicas must hold the same versions. No B+tree may be missing a page, and only a few unreferenced pages may remain.
  */
 
 import { homesOf } from '../clients/atomic-client.ts';
@@ -28,7 +29,7 @@ const rarePaths = [
   'steps.shared',
 ];
 
-/** The final verification requests may fail on a slow network, and are repeated. */
+/** Maximum retries of each final verification request, which may fail on a slow network. */
 const lastTriesMax = 30;
 const restMicros = 300_000;
 const lossPerMillionMax = 20_000;
@@ -40,14 +41,17 @@ export const groupTransfers: Scenario = {
   name: 'group-transfers',
   rarePaths,
   planFrom: (drawn) => {
-    // Key groups are enabled only after an upgrade, so all nodes run the current release.
+    // Remove the plan's rolling upgrade, because key groups require all nodes to run the current release.
     const { upgradedAtMicros: _, ...plan } = agreedChanges.planFrom(drawn);
     return { ...plan, scenario: 'group-transfers' };
   },
   play,
 };
 
-/** A transaction over several records sends many RPCs. It often fails if the network loses them and all replicas are needed. */
+/**
+ * Whether the final requests for `group` are allowed to fail. A transaction that spans several records sends many RPCs, so it often fails
+ * if the network is lossy and writes need all replicas.
+ */
 function mayFail({ quorum: { n, w }, conditions }: SwarmPlan, group: string): boolean {
   return !group.startsWith('{') && w === n && conditions.lossPerMillion > lossPerMillionMax;
 }
@@ -57,7 +61,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   await cluster.startAll(startWithinMicros);
   const transfers = new Transfers({ world, cluster, history, homes: homesOf(world) });
   await transfers.open();
-  // Keys are moved into their groups while clients and faults continue.
+  // Wait until key groups are enabled. Existing keys then migrate into their groups, concurrently with the clients and the faults.
   const hasBegun = await transfers.whenBegun(beginWithinMicros);
   const random = world.random.fork('transfers');
   const work = async (client: TransferClient): Promise<void> => {
@@ -78,7 +82,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       let triesLeft = group.startsWith('{') ? 0 : lastTriesMax;
       while (!(await last[request](group)) && triesLeft-- > 0) await world.sleep(restMicros);
       if (triesLeft < 0 && !mayFail(plan, group))
-        troubles.push(`the last ${request} of ${group} had no answer`);
+        troubles.push(`the final ${request} on ${group} did not succeed`);
     }
   }
   troubles.push(...(await rest(stage)));

@@ -1,9 +1,9 @@
 /**
- * Scenario: clients in two regions update the same lists. A node executes updates of lists whose home region is its own, and forwards other
- * updates to their home region. Meanwhile nodes crash in both regions, the regions are partitioned, and one list moves to another home
- * region. The lists show whether each update took effect at most once, and whether its reply was correct.
+ * Scenario: clients in two regions update the same lists. Each list has a home region, which executes all its updates. Nodes in the other
+ * region forward updates there. Meanwhile nodes crash in both regions, the regions are partitioned from each other, and one list changes
+ * its home region. The contents of the lists show whether each update took effect at most once, and whether its reply was correct.
  *
- * In a third of the runs there is no planned move; instead the region `us` takes over the lists by a forced failover (`taken-home.ts`).
+ * In a third of the runs, a forced failover to the region `us` replaces the planned change of home region (`taken-home.ts`).
  */
 
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
@@ -30,21 +30,21 @@ const rarePaths = [
   'regions.adopted',
 ];
 
-/** The second list is kept as a tree. */
+/** The keys of the lists. The second list is stored as a B+tree. */
 const keys = ['list-0', 'list-1'] as const;
 const clientsOfRegion = 3;
 const changesPerClient = 30;
 const movesTried = 8;
 const lastTries = 60;
-/** Longer than any update takes in its home region. */
+/** Timeout for a forwarded update. It is longer than any update takes in its home region. */
 const answerMsMax = 6_000;
 const service = 'lists';
 
 export const homeRequests: Scenario = { name: 'home-requests', rarePaths, planFrom, play };
 
 /**
- * All nodes run this release. Clocks are never set hours ahead, since a list can move only after the clocks of its new home region have
- * caught up with the list's timestamps.
+ * Removes upgrades and large clock jumps from the random plan. A list can move only after the clocks of its new home region have caught up
+ * with the list's timestamps, which would take hours after such a jump.
  */
 function planFrom(drawn: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withMajorityReads(drawn);
@@ -77,10 +77,10 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
   };
 }
 
-/** Lists that clients of both regions update, whatever their home region. */
+/** The workload: clients in both regions update all lists, regardless of each list's home region. */
 class DistantLists {
   readonly operations: ListOperation[] = [];
-  /** Updates that nodes of `us` have executed. */
+  /** The ids of the updates that were executed in the region `us`. */
   readonly decidedByUs = new Set<number>();
   readonly #run: ScenarioRun;
   readonly #stage: TwoRegions;
@@ -129,7 +129,7 @@ class DistantLists {
     }
   }
 
-  /** After the faults, an update of each list must succeed through both regions. Resolves to a message for each that does not. */
+  /** Checks that each list can be updated through both regions after the faults. Returns an error message for each update that fails. */
   async end(): Promise<string[]> {
     const { eu, us, random } = this.#stage;
     const troubles: string[] = [];
@@ -137,12 +137,12 @@ class DistantLists {
       const client = this.#client(nodes, random.fork('last changes'));
       for (const key of keys) {
         let isDone = false;
-        // After a move, the new home region soon accepts updates.
+        // Retry, because after a move the new home region may need a moment before it accepts updates.
         for (let tries = 0; tries < lastTries && !isDone; tries++) {
           if (tries > 0) await this.#run.world.sleep(500_000);
           isDone = (await client.do(key, 'append')).shown !== undefined;
         }
-        if (!isDone) troubles.push(`the last update of ${key} had no answer`);
+        if (!isDone) troubles.push(`the final update of ${key} did not succeed`);
       }
     }
     return troubles;
@@ -165,7 +165,10 @@ class DistantLists {
     );
   }
 
-  /** Sends an update to the key's home region, as the receiving node knows it. One update in twenty goes to the wrong region on purpose. */
+  /**
+   * Sends an update to the key's home region, according to the node that received the request. One update in twenty is deliberately sent to
+   * the wrong region.
+   */
   async #ask(
     api: NodeApi,
     request: ListRequest,

@@ -1,15 +1,16 @@
 /**
- * Scenario: the nodes file changes between full restarts of a cluster: up to three members are added, a dead member is removed, or both.
+ * Scenario: the nodes file (the static member list) changes between full restarts of a cluster. Each change adds up to three members,
+ * removes a dead member, or both.
  *
- * Clients write during faults. Then one node dies, and other nodes keep hints for it. All nodes are stopped, get another nodes file and
- * start again, into more faults. This happens twice. All data kept for former owners must reach the current owners.
+ * Clients write during faults. Then one node dies, and other nodes store hints for it. All nodes are stopped and restarted with a new nodes
+ * file, and faults resume. This happens twice. All data stored on or hinted for a key's former replicas must reach its current replicas.
  *
- * Then up to half of the nodes are partitioned away, and the other nodes remove them while clients write and delete on both sides. Under
- * `sloppy` quorums each side acknowledges writes alone. The removed nodes come back, hand over their records, and exit. Clusters that are
- * too small to lose a member only grow.
+ * Then a minority of the nodes is partitioned away, and the majority removes them while clients write and delete on both sides. Under
+ * `sloppy` quorums, each side acknowledges writes independently. The removed nodes reconnect, hand over their records, and exit. Clusters
+ * that are too small to lose a member skip the removals.
  *
- * At the end no hint may be left, every record must be on its owners and nowhere else, no acknowledged write or delete may be missing, and
- * the tombstone GC watermark must have passed the last write.
+ * At the end, no hints may remain, and every record must be on its replicas and nowhere else. No acknowledged write or delete may be
+ * missing, and the tombstone GC watermark must have passed the last write.
  */
 
 import type { Member } from '../../core/config.ts';
@@ -36,15 +37,18 @@ const rarePaths = [
 ];
 
 const changes = 2;
-/** More than one, so that several owners of a key may change at once. */
+/** Maximum members added per change. It is above 1, so that several replicas of a key can change at the same time. */
 const addedMax = 3;
-/** Nodes look every ten seconds for hints whose target is no longer an owner, and hand them over with pauses of up to ten seconds. */
+/**
+ * Time allowed for hints to drain. Nodes check every ten seconds for hints whose target is no longer a replica, and hand them over with
+ * pauses of up to ten seconds.
+ */
 const drainWithinMicros = 60_000_000;
-/** Within this time a removed member that returns has handed over all its records, even if it crashes once. */
+/** Time allowed for a removed member to hand over all its records after it reconnects, even if it crashes once. */
 const returnWithinMicros = 120_000_000;
-/** How long members are cut off after they were removed. */
+/** Maximum time for which members stay partitioned after their removal. */
 const cutOffMicrosMax = 20_000_000;
-/** Operations of each client while one node is dead: enough for hints to be kept for it. */
+/** Operations per client while nodes are dead or partitioned: enough to generate hints for them. */
 const operationsWithoutOne = 15;
 
 export const membersChange: Scenario = {
@@ -55,8 +59,8 @@ export const membersChange: Scenario = {
 };
 
 /**
- * Adjusts the drawn plan for a fast-advancing tombstone GC watermark. The quorum mode stays, so under `sloppy` a write may exist only as
- * hints.
+ * Adjusts the random plan so that the tombstone GC watermark advances quickly. The quorum mode is unchanged, so under `sloppy` a write may
+ * exist only as hints.
  */
 function withChangingMembers(plan: SwarmPlan): SwarmPlan {
   const withFastFloors = withFloors(plan);
@@ -84,7 +88,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     );
   let faults = await letThingsFail();
   for (let change = 0; change < changes; change++) {
-    // One change at a time, with replicas in sync before the next change, as operators are told to do.
+    // Let the replicas converge before each change, as the documentation instructs operators to do.
     troubles.push(...(await rest({ world, cluster, plan })));
     members = await changeMembers({ world, cluster, plan, history, random }, members);
     faults += await letThingsFail();
@@ -114,7 +118,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** One node dies, clients continue without it, and all nodes are started again with another nodes file. */
+/** Crashes one node, runs the workload without it, and restarts all nodes with a new nodes file. Returns the new member list. */
 async function changeMembers(
   { world, cluster, plan, history, random }: StageWithClients,
   members: readonly Member[],
@@ -127,7 +131,7 @@ async function changeMembers(
   if (cluster.nodes.some(({ store }) => (store?.hints().length ?? 0) > 0)) {
     world.sometimes.count('members.changed-with-hints');
   }
-  // A member is taken out only if there are more members than replicas, and its keys have other copies.
+  // Remove the dead member only if its keys have other replicas and at least N members remain.
   const { n } = plan.quorum;
   const isTakenOut = n > 1 && members.length > n && random.below(2) === 0;
   const numbers = members.map(({ id }) => Number(id.slice(1)));
@@ -137,13 +141,13 @@ async function changeMembers(
   const changed = [...members.filter(({ id }) => !isTakenOut || id !== dead.id), ...added];
   cluster.powerLoss('lose');
   cluster.changeMembers(changed);
-  world.note(`the nodes file names ${changed.map(({ id }) => id).join(', ')}`);
+  world.note(`the nodes file now lists ${changed.map(({ id }) => id).join(', ')}`);
   world.sometimes.count(isTakenOut ? 'members.taken-out' : 'members.joined');
   await cluster.startAll(startWithinMicros);
   return changed;
 }
 
-/** Partitions some members away, removes them, and lets them come back. Resolves to a message for each problem. */
+/** Partitions some members away, removes them from the cluster, and heals the partition. Returns a message for each problem. */
 async function removeCutOff(stage: StageWithClients): Promise<readonly string[]> {
   const { world, cluster, plan, history, random } = stage;
   const { network, nodes } = cluster;
@@ -154,10 +158,10 @@ async function removeCutOff(stage: StageWithClients): Promise<readonly string[]>
   const members = staying[0]?.api?.members;
   if (away.length === 0 || staying.length < Math.max(r, w) || members === undefined) return [];
   const [awayIds, stayingIds] = [away.map(({ id }) => id), staying.map(({ id }) => id)];
-  // Membership changes need consensus among the owners, so a majority of them must remain.
+  // Membership changes need consensus among the nodes that own partitions, so a majority of those nodes must remain.
   const owners = [...new Set(members.record.owners.flat())];
   if (2 * owners.filter((id) => stayingIds.includes(id)).length <= owners.length) return [];
-  // Force a new version of the cluster record. It registers replaced disks, whose nodes cannot vote until then.
+  // Make a no-op membership change first. A node whose disk was replaced cannot vote until such a change has registered its new disk.
   await members.wish(new Map(awayIds.map((id) => [id, { weight: 1 }])));
   network.partition(awayIds, stayingIds);
   const workload = { ...plan.workload, operationsPerClient: operationsWithoutOne };
@@ -166,7 +170,8 @@ async function removeCutOff(stage: StageWithClients): Promise<readonly string[]>
   await members.wish(new Map(awayIds.map((id) => [id, { go: 'remove' }])));
   await members.apply({ version: members.plan().version, acceptLoss: true });
   const isDone = (): boolean => members.record.members.length === staying.length;
-  if (!(await cluster.waitUntil(isDone, drainWithinMicros))) return [`${awayIds.join()} can't be removed`];
+  if (!(await cluster.waitUntil(isDone, drainWithinMicros)))
+    return [`the removal of ${awayIds.join()} did not finish in time`];
   await runWorkload({ world, cluster, workload, history });
   await world.sleep(random.skewed(0, cutOffMicrosMax));
   network.heal();
@@ -180,5 +185,5 @@ async function removeCutOff(stage: StageWithClients): Promise<readonly string[]>
     members.record.removed === undefined && away.every((node) => !node.isRunning);
   const isWell = await cluster.waitUntil(haveEnded, returnWithinMicros);
   for (const id of awayIds) cluster.forget(id);
-  return isWell ? [] : [`${awayIds.join()} came back, but did not exit`];
+  return isWell ? [] : [`the removed members ${awayIds.join()} reconnected, but did not exit in time`];
 }

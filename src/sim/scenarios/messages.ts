@@ -1,8 +1,8 @@
 /**
- * Scenario: clients publish pub/sub messages through any node, in long pipelined batches ("runs"), while nodes crash, stall and are cut
- * off, and links lose, duplicate and reorder frames. Every node has a subscriber for as long as it runs.
+ * Scenario: clients publish pub/sub messages through any node, in large pipelined batches (`run` in identifiers). Meanwhile nodes crash,
+ * stall and are partitioned, and links lose, duplicate and reorder frames. Every running node has a subscriber.
  *
- * No subscriber may receive a message twice, or the messages of one publisher out of order. Once all nodes are connected again, every
+ * No subscriber may receive a message twice, or receive the messages of one batch out of order. Once all nodes have reconnected, every
  * subscriber must receive all new messages.
  */
 
@@ -23,10 +23,13 @@ const rarePaths = ['messages.missed', 'messages.heard'];
 const channel = new TextEncoder().encode('news');
 const publishers = 4;
 const runsOfPublisher = 12;
-/** Longer than a node waits for a lost message, and longer than it takes to find its peers again. */
+/**
+ * Time for the cluster to settle. It exceeds both a node's timeout for a lost message and the time that the node needs to reconnect to its
+ * peers.
+ */
 const restMicros = 15_000_000;
 
-/** The messages that one subscriber received. The text `2.5 17` is message 17 of run 5 of publisher 2. */
+/** The messages that one subscriber received. The text `2.5 17` is message 17 of batch 5 from publisher 2. */
 interface Heard {
   readonly node: string;
   readonly texts: string[];
@@ -80,7 +83,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   return { broken, operations: published, acknowledged: published, faults };
 }
 
-/** Subscribes at a node again after each of its restarts. */
+/** Keeps a subscriber on a node, resubscribing after each restart. */
 async function listenAlways(
   world: World,
   node: SimNode,
@@ -104,7 +107,7 @@ function listen({ id, api }: SimNode): Heard {
   return heard;
 }
 
-/** Finds messages that came twice, or after a later message of their run. */
+/** Finds messages that were received twice, or after a later message of the same batch. */
 function disorderIn({ node, texts }: Heard): Violation[] {
   const latest = new Map<string, number>();
   return texts.flatMap((text) => {
@@ -112,12 +115,12 @@ function disorderIn({ node, texts }: Heard): Violation[] {
     const before = latest.get(run) ?? 0;
     latest.set(run, Math.max(before, Number(number)));
     if (Number(number) > before) return [];
-    const message = `${node} received message ${number} of ${run} after ${before}`;
+    const message = `${node} received message ${number} of batch ${run} after message ${before}`;
     return [{ guarantee: 'messages-keep-their-order', key: undefined, message }];
   });
 }
 
-/** Lets every node publish after all have recovered, and finds missing messages. */
+/** After the cluster has recovered, publishes through every node and reports any message that a subscriber missed. */
 async function missedAtRest(world: World, cluster: SimCluster): Promise<Violation[]> {
   if (!(await cluster.startAll(startWithinMicros)))
     return brokenBy('messages-arrive', ['a node did not start', ...cluster.failedStarts]);
@@ -136,7 +139,7 @@ async function missedAtRest(world: World, cluster: SimCluster): Promise<Violatio
       .map((text) => ({
         guarantee: 'messages-arrive',
         key: undefined,
-        message: `${node} did not receive ${text}`,
+        message: `${node} did not receive the message "${text}"`,
       })),
   );
 }

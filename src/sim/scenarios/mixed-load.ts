@@ -1,9 +1,10 @@
 /**
- * The mixed workload on a simulated cluster: plain writes (some at `w=1`), deletes, expiries, appends, failing conditions, transactions,
- * Lua scripts and reads, all on the same keys. Half of the keys are in a cache, which evicts keys and renews (rewrites) those in use.
+ * The mixed workload for a simulated cluster. It runs blind writes (some at `w=1`), deletes, expiries, appends, conditional writes that
+ * fail, transactions, Lua scripts and reads, all on the same keys. About half of the keys are in a cache, which evicts unused keys and
+ * renews (rewrites) recently read keys.
  *
- * The scenario `mixed-writes` runs this workload alone. Every other scenario runs it alongside its own clients, on separate keys, if its
- * plan has `mixedKeys`. Only the replies that clients received are checked (`only-later-writes-win.ts`).
+ * The `mixed-writes` scenario has this as its main workload. Every other scenario runs it alongside its own clients, on separate keys, if
+ * the plan's `mixedKeys` is above 0. The checker (`only-later-writes-win.ts`) uses only the replies that clients received.
  */
 
 import type { NodeConfig } from '../../core/config.ts';
@@ -24,14 +25,17 @@ const second = 1_000_000;
 const besideMicros = 12 * second;
 const levelWithinMicros = 60 * second;
 const cachePrefix = 'mixed-cache:';
-/** With these sizes a key stays in the cache for half of the run, and is renewed if it is read after a quarter. */
+/**
+ * The cache size, and the number and size of the filler values that force evictions. With these values, an unread key is evicted after half
+ * of the run. A read renews a key that is older than a quarter of the run.
+ */
 const cacheBytes = 4_000;
 const fillers = 24;
 const fillerBytes = 300;
 
 const encoder = new TextEncoder();
 
-/** The cache that the mixed keys of a plan need, for `plannedCluster`. */
+/** Returns the cache configuration that the mixed workload needs. Pass it to `plannedCluster`. */
 export function mixedCaches({ mixedKeys }: SwarmPlan): Pick<NodeConfig, 'caches'> {
   return mixedKeys === 0 ? {} : { caches: [{ prefix: cachePrefix, bytes: cacheBytes }] };
 }
@@ -43,17 +47,21 @@ export class MixedLoad {
   #rounds = 0;
   #endMicros = 0;
 
-  /** `membersChange`: nodes join, and others are lost with their disks. */
+  /** Set `membersChange` if the scenario adds nodes, or removes nodes along with their data. */
   constructor(stage: Stage, { membersChange = false }: { readonly membersChange?: boolean } = {}) {
     const { world, plan } = stage;
     this.#stage = stage;
     this.client = new MixedClient(connect(stage, { membersChange }));
-    // Nodes of another release keep the cluster below the compatibility level that the guarantee needs.
+    // Disable the workload if some nodes run another release. Its guarantee requires the latest compatibility level (protocol and format
+    // version), which such a cluster cannot reach.
     const count = world.otherRelease === undefined ? plan.mixedKeys : 0;
     this.keys = Array.from({ length: count }, (_, index) => keyName(index));
   }
 
-  /** Runs a scenario's own `work`, and runs the mixed workload concurrently once the cluster has reached the latest compatibility level. */
+  /**
+   * Runs a scenario's own `work` concurrently with the mixed workload. The mixed workload starts once the cluster has reached the latest
+   * compatibility level.
+   */
   async beside(work: () => Promise<unknown>): Promise<void> {
     const { cluster } = this.#stage;
     const isLatest = (): boolean =>
@@ -66,7 +74,7 @@ export class MixedLoad {
     await Promise.all([work(), mix()]);
   }
 
-  /** Sends a series of requests on all keys, and fills the cache meanwhile. */
+  /** Sends requests for all keys for `durationMicros`. Meanwhile it writes filler values to the cache, to force evictions. */
   async send(durationMicros: number, rush: { readonly rushAfterMicros?: number } = {}): Promise<void> {
     const { world } = this.#stage;
     const random = world.random.fork(`mixed writes ${++this.#rounds}`);
@@ -97,13 +105,19 @@ export class MixedLoad {
   }
 }
 
-/** Of six keys, three are in the cache and one has a `{tag}`; every second tagged key is in the cache too. */
+/**
+ * The name of a workload key. Of every six keys, three are in the cache, two are not, and one has a `{tag}`. Every second tagged key is in
+ * the cache too.
+ */
 function keyName(index: number): string {
   if (index % 6 === 5) return `${index % 12 === 5 ? 'mixed:' : cachePrefix}{${index % 24}}${index}`;
   return `${index % 2 === 0 ? cachePrefix : 'mixed:'}${index}`;
 }
 
-/** Clocks differ by their offsets and their drift. After a restart, timestamps may be ahead by the tolerated skew. */
+/**
+ * Upper bound on the skew between the timestamps of two nodes. It covers clock offsets, drift and lag. It also covers restarts, after which
+ * a node's timestamps may be ahead by `clockSkewMsMax`.
+ */
 function skewMicrosOf(plan: SwarmPlan, elapsedMicros: number): number {
   if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) return Infinity;
   const driftMicros = (elapsedMicros * plan.clockDriftPerMillionMax) / second;

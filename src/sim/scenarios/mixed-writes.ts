@@ -1,9 +1,10 @@
 /**
- * Scenario: mixed writes (`mixed-load.ts`) on many keys, some of them in key groups, while other clients contend for locks. Nodes crash or
- * lose their disks, and clocks and networks fail as the seed's plan says. Up to half of the nodes are cut off for seconds.
+ * Scenario: the mixed workload (`mixed-load.ts`) on many keys, while other clients contend for locks. Some of the keys are in key groups
+ * (keys stored as one record). The seed's fault plan crashes nodes, wipes disks, and disturbs clocks and the network. Up to half of the
+ * nodes are partitioned away for several seconds.
  *
- * At the end all faults are undone, and every key is read. A write may have been overwritten only by a later write, and no lock may have
- * had two holders.
+ * At the end, all faults are healed and every key is read. No write may have been overwritten by an earlier write, and no lock may have had
+ * two holders at the same time.
  */
 
 import { latestLevel } from '../../core/ring/cluster-level.ts';
@@ -34,7 +35,10 @@ const lockKeys = ['lock', '{0}lock'];
 
 export const mixedWrites: Scenario = { name: 'mixed-writes', rarePaths, planFrom, play };
 
-/** Quorums stay as drawn. Plain writes are fsynced, and no disk is rolled back: its node would vote after losing its Paxos promises. */
+/**
+ * Adjusts the random plan, leaving its quorums unchanged. All writes are fsynced. Disk rollbacks are disabled, because a rolled-back node
+ * would vote after losing its Paxos promises.
+ */
 function planFrom(drawn: SwarmPlan): SwarmPlan {
   const { faults, workload } = drawn;
   const forgetsDeletes =
@@ -92,8 +96,8 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
 }
 
 /**
- * Completes the upgrade, since the checked guarantee needs the latest compatibility level. Half of the keys are written before the upgrade,
- * in the formats of an earlier level.
+ * Completes the rolling upgrade, because the guarantee under test needs the latest compatibility level (protocol and format version). Half
+ * of the keys are written before the upgrade, so that they are stored in older formats.
  */
 async function upgrade({ cluster }: Stage, { client, keys }: MixedLoad): Promise<string[]> {
   const tagged = new TextEncoder().encode('{0}');
@@ -109,7 +113,10 @@ async function upgrade({ cluster }: Stage, { client, keys }: MixedLoad): Promise
   return troubles;
 }
 
-/** Cuts off up to half of the nodes, long enough for hints to be kept and for the cache to evict. Clients still reach them. */
+/**
+ * Partitions up to half of the nodes from the rest, long enough for hints to accumulate and for the cache to evict keys. Clients can still
+ * reach both sides.
+ */
 async function cutOff(
   { world, cluster }: Stage,
   {
@@ -121,9 +128,9 @@ async function cutOff(
   const ids = cluster.nodes.map(({ id }) => id);
   const away = ids.splice(random.below(ids.length), random.between(1, Math.max(1, ids.length >>> 1)));
   await world.sleep(fromMicros);
-  world.note(`${away.join(', ')} are cut off`);
+  world.note(`a network partition isolates ${away.join(', ')}`);
   cluster.network.partition(away, ids);
   await world.sleep(toMicros - fromMicros);
-  world.note(`${away.join(', ')} are back`);
+  world.note(`the network partition that isolated ${away.join(', ')} heals`);
   cluster.network.rejoin(away, ids);
 }
