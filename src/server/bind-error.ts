@@ -1,4 +1,4 @@
-/** Tests whether this process could bind an address of this machine now, without sharing it. */
+/** Tests whether a local address is available for this process to bind exclusively. */
 
 import { createServer } from 'node:net';
 
@@ -6,7 +6,7 @@ import { StoreError } from '../core/errors.ts';
 import { hostToBind } from '../platform/network/port-sharing.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 
-/** The error code of the system; undefined when the address can be bound. */
+/** Tries to bind the address. Resolves to the system error code, or to undefined on success. */
 export function bindErrorOf(address: Address): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -18,8 +18,9 @@ export function bindErrorOf(address: Address): Promise<string | undefined> {
 }
 
 /**
- * Throws `CONFIG_INVALID` when the address cannot be bound. A retry may help: the port may become free, or the
- * interface come up after a boot. The message must include the system's error code: `startCluster` retries on `EADDRINUSE`.
+ * Throws `CONFIG_INVALID` if the address cannot be bound. The error is retryable, because the port may become free, or the network
+ * interface may still be coming up after a boot. The message must include the system error code, because `startCluster` retries on
+ * `EADDRINUSE`.
  */
 export async function refuseTaken(address: Address): Promise<void> {
   const code = await bindErrorOf(address);

@@ -70,7 +70,7 @@ test('a removed node starts again only if a majority still counts it as a member
   rings.n2 = { founding, epoch: 1, partitions_per_node: { n1: 16, n2: 16, n3: 16 } };
   await checkCluster(disk, settings);
   rings.n2 = { ...alone, partitions_per_node: { n2: 16, n3: 16 } };
-  await assert.rejects(checkCluster(disk, settings), /n1 is no member of the cluster any more/);
+  await assert.rejects(checkCluster(disk, settings), /n1 is no longer a member of the cluster/);
 
   // An empty disk believes the cluster that answers at most addresses, and a used one only its own.
   const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
@@ -78,10 +78,10 @@ test('a removed node starts again only if a majority still counts it as a member
   rings.n3 = { ...alone, cluster_id: staging };
   await checkCluster(disk, settings);
   rings.n2 = rings.n3;
-  await assert.rejects(checkCluster(disk, settings), /n1 is no member of the cluster any more/);
+  await assert.rejects(checkCluster(disk, settings), /n1 is no longer a member of the cluster/);
   const head = { version: 2, id: shop, level: 5 };
   await (await ClusterFile.open(disk)).update(() => ({ vouched: new Set(), head }));
   await checkCluster(disk, settings);
   rings.n3 = { ...alone, cluster_id: shop };
-  await assert.rejects(checkCluster(disk, settings), /n1 is no member of the cluster any more/);
+  await assert.rejects(checkCluster(disk, settings), /n1 is no longer a member of the cluster/);
 });

@@ -1,12 +1,12 @@
 /**
  * Checks at startup that a node is still a member of its cluster, and has the right replication factor.
  *
- * - The node may have been removed while it was down, and its disk would serve values that were replaced or
- *   deleted since. So it asks the other members, and starts if none answers: they may all be about to start.
- *   It also starts if most members still list it as a member: members that removed it without a majority are another
- *   cluster. Answers with another cluster id don't count.
- * - Once members have changed, `n` can no longer change. A node with a different `n` would compute the wrong replicas
- *   for its keys.
+ * - The node may have been removed while it was down. It would then serve values that have since been overwritten or deleted, so it queries
+ *   the other members first. If none replies, it starts, since the whole cluster may be starting. It also starts if a majority still lists
+ *   it as a member, because a minority that removed it has split off into a separate cluster. Replies with a different cluster id are
+ *   ignored.
+ * - The replication factor `n` is fixed after the first membership change. A node with a different `n` would compute the wrong replicas for
+ *   its keys.
  */
 
 import { StoreError } from '../core/errors.ts';
@@ -23,11 +23,11 @@ import type { ServeSettings } from './serve-settings.ts';
 
 type Ring = AnswerTo<'GET /debug/ring'>;
 
-/** Throws `CONFIG_INVALID`. The data directory must be locked. */
+/** Throws `CONFIG_INVALID` if the node was removed or has the wrong `n`. The caller must hold the lock on the data directory. */
 export async function checkCluster(disk: Disk, settings: ServeSettings): Promise<void> {
   const { config, nodes, joined } = settings;
   const file = await ClusterFile.open(disk);
-  // A node that was told of its removal refuses the start on its own.
+  // If the removal is already recorded on disk, `NodeProcess` refuses to start.
   if (file.state?.gone !== undefined) return;
   if (file.state?.record !== undefined) refuseOtherCopies(file.state.record, settings);
   const { partitions, quorum } = config;
@@ -57,13 +57,13 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
     ...others.flatMap(({ id }, at) => (isMemberIn(ofCluster[at]) ? [id] : [])),
   ]);
   if (later === undefined || canDecide(record, (id) => isWith.has(id))) return;
-  const reason = `${config.id} is no member of the cluster any more: it was removed while it was down`;
-  // A new disk may join under this id.
+  const reason = `${config.id} is no longer a member of the cluster: it was removed while it was down`;
+  // Do not record the removal on an empty disk, which may still join under this node id.
   if (isUsed) await file.update((state) => ({ ...state, gone: reason }));
   throw new FormerMember(reason);
 }
 
-/** The cluster id that a majority of the other members report, for an empty disk that has no cluster id. */
+/** The cluster id that a majority of the other members report. Used when this node's disk is empty and so has no cluster id. */
 function idOfMajority(rings: readonly (Ring | undefined)[]): string | null {
   const ids = rings.map((ring) => ring?.cluster_id ?? null);
   return ids.find((id) => ids.filter((other) => other === id).length > ids.length / 2) ?? null;
@@ -72,7 +72,7 @@ function idOfMajority(rings: readonly (Ring | undefined)[]): string | null {
 function refuseOtherCopies({ owners }: ClusterRecord, { config, nodesFile }: ServeSettings): void {
   const copies = Math.max(...owners.map(({ length }) => length));
   const { n } = config.quorum;
-  // With fewer than n owners, each owner has a copy.
+  // If fewer than n members own partitions, each of them stores a copy of every key.
   if (copies === Math.min(n, new Set(owners.flat()).size)) return;
   throw new StoreError(
     'CONFIG_INVALID',

@@ -29,23 +29,23 @@ import { ServiceLog } from './service-log.ts';
 import { placeOfNode } from '../config/record-nodes.ts';
 
 export interface RunningNode {
-  /** The serving node. Throws `NOT_READY` while its next incarnation starts. */
+  /** The current node instance. Throws `NOT_READY` during an in-process restart. */
   readonly node: DynamoNode;
-  /** The address for clients, with the chosen port. */
+  /** The address for clients, with the port that was actually bound. */
   readonly address: Address;
-  /** Stops accepting requests, finishes those in flight, closes the store with a checkpoint and releases the lock. */
+  /** Stops accepting requests, finishes the requests in flight, closes the store with a checkpoint and unlocks the data directory. */
   stop(): Promise<void>;
   /** Finishes the requests in flight; the process must exit afterwards. */
   answerLast(): Promise<void>;
-  /** Reads certificates and users again. */
+  /** Reloads the certificates and users. */
   reload(): void;
 }
 
 export interface ComposeOptions {
   readonly observer: Observer;
-  /** Called when the node must exit: an fsync failed, its lock is gone, or another process has its id. */
+  /** Called when the node must exit: an fsync failed, the data directory lock was lost, or another process is using the same node id. */
   readonly onFatal: (reason: string) => void;
-  /** Called when the node has left its cluster, and must exit; `onFatal` by default. */
+  /** Called when the node has left its cluster and must exit. Defaults to `onFatal`. */
   readonly onGone?: (reason: string) => void;
 }
 
@@ -92,7 +92,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       opened.add(await disk.lock());
       await refuseNewerFormats(disk);
       await checkCluster(disk, settings);
-      // Other workers may already listen on the shared address, so it is not checked.
+      // The client address that workers share (`sharedListen`) is not checked, because other workers may already be listening on it.
       for (const address of [settings.listen, settings.peerListen]) {
         if (address !== undefined) await refuseTaken(address);
       }
@@ -129,7 +129,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
   };
 }
 
-/** Logs that the previous process exited without a clean stop, which only its successor can detect. */
+/** Logs a warning if the previous process in this data directory did not shut down cleanly. That process could not log its own crash. */
 async function tellOfCrash(dataDirectory: string, observer: Observer): Promise<void> {
   const before = await processBefore(dataDirectory);
   if (before === undefined) return;

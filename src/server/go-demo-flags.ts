@@ -1,12 +1,12 @@
 /**
- * Translates command lines of the Go demo: `--id=n1 --config=nodes.json` without a command, with one dash or
- * two, and underscores between words. An unsupported flag is rejected with a message that names its replacement, instead of being
- * silently ignored.
+ * Translates command lines written for the Go demo that mini-dynamo replaces, such as `--id=n1 --config=nodes.json`. They have no
+ * subcommand, and their flags have one or two dashes and use underscores between words. An unsupported flag is rejected with a message that
+ * names its replacement, instead of being silently ignored.
  */
 
 import { UsageFailure } from '../program/command-failure.ts';
 
-/** Flags with the same meaning here. */
+/** Supported Go flags, each with the equivalent flag of `serve`. */
 const kept: ReadonlyMap<string, string> = new Map([
   ['id', '--id'],
   ['config', '--config'],
@@ -17,15 +17,15 @@ const kept: ReadonlyMap<string, string> = new Map([
 /** Unsupported flags, each with a description of its replacement. */
 export const successors: ReadonlyMap<string, string> = new Map([
   ['hintwal', "hints are stored in the node's own log, under --data-dir"],
-  ['kvwal', 'the log is the data, under --data-dir'],
+  ['kvwal', 'all data is stored in the log, under --data-dir'],
   ['kvsnap', 'index checkpoints are stored beside the log, under --data-dir'],
   [
     'snap_interval',
     'checkpoints are written as the log grows, without stopping writes, and when the node stops',
   ],
-  ['ae', '--no-anti-entropy, or "antiEntropy": false in the nodes file, switches anti-entropy off'],
-  ['ae_interval', 'timing.antiEntropyMs in the nodes file'],
-  ['ae_max', 'anti-entropy fetches differences in batches, as fast as the load of clients allows'],
+  ['ae', 'to disable anti-entropy, pass --no-anti-entropy or set "antiEntropy": false in the nodes file'],
+  ['ae_interval', 'set timing.antiEntropyMs in the nodes file'],
+  ['ae_max', 'anti-entropy fetches differences in batches, and adapts its rate to the client load'],
 ]);
 
 /** Returns the command line for `serve`; throws `UsageFailure` for an unsupported flag. */
@@ -40,11 +40,11 @@ function translateOne(argument: string): string {
   const flag = goFlag(argument);
   if (flag === undefined) return argument;
   const successor = successors.get(flag.name);
-  if (successor !== undefined) throw new UsageFailure(`--${flag.name} is gone: ${successor}.`);
+  if (successor !== undefined) throw new UsageFailure(`--${flag.name} is no longer supported: ${successor}.`);
   return `${kept.get(flag.name) ?? ''}${flag.rest}`;
 }
 
-/** Finds the Go flag in `--name`, `-name` or `--name=value`; undefined for other arguments. */
+/** Parses an argument of the form `--name`, `-name` or `--name=value`. Returns undefined unless it is a flag of the Go demo. */
 function goFlag(argument: string): { readonly name: string; readonly rest: string } | undefined {
   const match = /^--?([a-z_]+)(=.*)?$/s.exec(argument);
   const name = match?.[1] ?? '';

@@ -8,22 +8,25 @@ export class Hangup {
   readonly #log: LogFile;
   readonly #observer: Observer;
   #reload: (() => void) | undefined;
-  /** Set by a signal during startup. The files may already have been read by then, so they are reloaded once the node has started. */
+  /**
+   * True if SIGHUP arrived during startup. The certificates and users may already have been read by then, so they are reloaded once the
+   * node has started.
+   */
   #isPending = false;
 
-  /** Handles the signal from now on. */
+  /** Installs the signal handler. */
   constructor(log: LogFile, observer: Observer) {
     this.#log = log;
     this.#observer = observer;
     process.on('SIGHUP', () => this.handle());
   }
 
-  /** The file descriptor of the log, for a worker that starts after a rotation. */
+  /** The file descriptor of the current log file. A worker that starts after a log rotation must inherit this descriptor. */
   get logDescriptor(): number {
     return this.#log.descriptor;
   }
 
-  /** Registers the function that reloads the files, once the node has started. */
+  /** Registers the function that reloads the certificates and users. Call it once the node has started. */
   onReload(reload: () => void): void {
     this.#reload = reload;
     if (this.#isPending) reload();
@@ -33,7 +36,11 @@ export class Hangup {
     try {
       this.#log.reopen();
     } catch (error) {
-      this.#observer.log('error', 'log.not-reopened', `the log stays in this file: ${errorMessageOf(error)}`);
+      this.#observer.log(
+        'error',
+        'log.not-reopened',
+        `cannot reopen the log file, so logging continues in the old file: ${errorMessageOf(error)}`,
+      );
     }
     this.#observer.log('info', 'node.reloading', 'SIGHUP: reloading certificates and users');
     if (this.#reload === undefined) this.#isPending = true;

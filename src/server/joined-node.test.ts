@@ -102,7 +102,7 @@ test('a node on all interfaces says where the others reach it', async (t) => {
   const { member, serve } = await stage(t);
   const everywhere = { host: '0.0.0.0', port: 9004 };
   await assert.rejects(serve({}), /--join needs --listen/);
-  await assert.rejects(serve({ listen: everywhere }), /can't connect to 0\.0\.0\.0:9004: .* with --addr/);
+  await assert.rejects(serve({ listen: everywhere }), /can't connect to 0\.0\.0\.0:9004: use --addr/);
   const settings = await serve({ listen: everywhere, addr: { host: 'n4', port: 9004 } });
   assert.deepEqual(settings.listen, everywhere);
   assert.equal(member.node.members.record.members.at(-1)?.address, 'n4:9004');
@@ -124,7 +124,10 @@ test('the workers of a node join together', async (t) => {
     ],
   );
   assert.equal((await serve({ ...options, worker: 2 })).config.id, 'n4-2');
-  await assert.rejects(serve({ ...options, workers: 3 }), /--workers 3, and n4 has joined with 2/);
+  await assert.rejects(
+    serve({ ...options, workers: 3 }),
+    /--workers 3 does not match .* n4 joined the cluster \(2\)/,
+  );
 });
 
 test('a nodes file overrides the shared settings of a joined node, but only while it is given', async (t) => {
@@ -163,8 +166,8 @@ test('a node that is refused leaves its data directory as it was', async (t) => 
   const { folder, serve, member } = await stage(t, { needsCertificate: true });
   await assert.rejects(serve({ listen }), /use TLS with each other: give the new node its certificate first/);
   const files = { peerCa: 'ca.crt', peerCert: 'n4.crt', peerKey: 'n4.key' };
-  await assert.rejects(serve({ listen, ...files }), /ca\.crt must be there before the node joins/);
+  await assert.rejects(serve({ listen, ...files }), /ca\.crt must exist before the node joins/);
   await member.stop();
-  await assert.rejects(serve({ listen }), /through which n4 should join, does not answer/);
+  await assert.rejects(serve({ listen }), /n4 can't join, because .* does not respond/);
   assert.deepEqual(await readdir(folder), []);
 });

@@ -1,12 +1,12 @@
 /**
- * A node that joins a running cluster: it asks a member for the cluster record (the agreed membership) and the settings that all nodes
- * share, and keeps both in its data directory. So it needs no nodes file, and can restart even while that member is down.
+ * Joins a node to a running cluster. The node asks a member for the cluster record (the agreed membership) and the settings that all nodes
+ * share, and stores both in its data directory. So it needs no nodes file, and can restart even while that member is down.
  *
  *   <data-dir>/joined.json    {"settings":{"clusterName":"shop","n":3,…},"needs_nodes_file":false,"record":{…}}
  *
- * `settings` has the fields of a nodes file, without `nodes`, and may be edited like one. The member's answer leaves out the users
- * and the certificates for clients: `needsNodesFile` says that this node must not start without the file that has them. The record
- * dates from the first start; the node keeps later records in `cluster.json`.
+ * `settings` has the fields of a nodes file, without `nodes`, and may be edited like one. The member's reply omits the users and the client
+ * TLS settings. If the cluster has either, `needsNodesFile` is true, and this node refuses to start without a nodes file. `record` is the
+ * cluster record at the time of the join; the node stores later records in `cluster.json`.
  */
 
 import { access } from 'node:fs/promises';
@@ -39,12 +39,12 @@ export interface JoinedNode {
   readonly settings: Readonly<Record<string, unknown>>;
   readonly record: ClusterRecord;
   readonly needsNodesFile: boolean;
-  /** The path of the file that keeps the settings and the record. */
+  /** The path of the file from which the settings and the cluster record were read. */
   readonly path: string;
 }
 
 /**
- * Reads the settings and the record that a node got when it joined; undefined for one that has not joined. Throws
+ * Reads the settings and the cluster record that a node received when it joined. Returns undefined if the node has not joined. Throws
  * `CONFIG_INVALID`.
  */
 export async function readJoined(dataDirectory: string): Promise<JoinedNode | undefined> {
@@ -76,15 +76,15 @@ export async function hasData(dataDirectory: string): Promise<boolean> {
   return (await namesInFolder(dataDirectory)).includes(nodeStatePath);
 }
 
-/** Asks a member to admit a node, given by its workers, and keeps the member's answer. */
+/** Asks a member to add a node, with all its `workers`, to the cluster. Saves the reply in `joined.json`. */
 export async function joinCluster(
   workers: readonly ClusterNode[],
   options: {
     readonly through: Address;
-    /** Undefined for the cluster's usual zone. */
+    /** The zone of the new node. If undefined, the member that handles the request chooses the zone. */
     readonly zone: string | undefined;
     readonly dataDirectory: string;
-    /** Undefined without TLS between peers. */
+    /** The node's certificate files for peer TLS; undefined if peer TLS is off. */
     readonly certificate: PeerTlsSettings | undefined;
     readonly hasNodesFile: boolean;
   },
@@ -106,7 +106,7 @@ export async function joinCluster(
     throw new CommandFailure(
       said.kind === 'refused'
         ? `${name} can't join through ${member}: ${said.message}`
-        : `${member}, through which ${name} should join, does not answer: ${said.message}`,
+        : `${name} can't join, because ${member} does not respond: ${said.message}`,
     );
   }
   const joined = joinedIn(said.answer, join(dataDirectory, joinedFileName));
@@ -114,23 +114,19 @@ export async function joinCluster(
   return joined;
 }
 
-/** The id of the cluster that a data directory has served or joined; undefined for a new directory. */
+/** The id of the cluster that a data directory belongs to; undefined for a new directory. */
 async function clusterIdOfFolder(dataDirectory: string): Promise<string | undefined> {
   const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
   return clusterIdIn(state) ?? (await readJoined(dataDirectory))?.record.id;
 }
 
-/** The other members would refuse a new member without its certificate. */
+/** Throws if a certificate file is missing, because the other members would then refuse the new member's connections. */
 async function refuseMissing(certificate: PeerTlsSettings | undefined): Promise<void> {
   for (const path of certificate === undefined ? [] : [certificate.ca, certificate.cert, certificate.key]) {
     await access(path).catch((cause: unknown) => {
-      throw new StoreError(
-        'CONFIG_INVALID',
-        `${path} must be there before the node joins: ${reasonOf(cause)}`,
-        {
-          cause,
-        },
-      );
+      throw new StoreError('CONFIG_INVALID', `${path} must exist before the node joins: ${reasonOf(cause)}`, {
+        cause,
+      });
     });
   }
 }
@@ -156,7 +152,7 @@ export async function keepJoined(
   await publishFile(disk, joinedFileName, (file) => file.write([Buffer.from(text)], 0));
 }
 
-/** The names in a folder; empty if there is none. */
+/** The names of the entries in a folder; empty if the folder does not exist. */
 export async function namesInFolder(folder: string): Promise<readonly string[]> {
   return (await new FileDisk({ root: folder }).list('')).map(({ name }) => name);
 }

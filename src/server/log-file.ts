@@ -20,7 +20,7 @@ export class LogFile {
     this.#path = pathOfStandardError(usualPath);
   }
 
-  /** The file descriptor that lines go to now. */
+  /** The file descriptor that the log is currently written to. */
   get descriptor(): number {
     return this.#descriptor;
   }
@@ -34,7 +34,10 @@ export class LogFile {
     }
   };
 
-  /** Does nothing for a terminal, a pipe or the journal. Throws, and keeps the former file, if the name can't be opened. */
+  /**
+   * Reopens the log file after a rotation. Does nothing if standard error is a terminal, a pipe or the systemd journal. If the path cannot
+   * be opened, throws and keeps using the old file.
+   */
   reopen(): void {
     if (this.#path === undefined) return;
     const former = this.#descriptor;
@@ -49,7 +52,8 @@ function pathOfStandardError(usualPath: string): string | undefined {
     if (!open.isFile()) return undefined;
     const path = process.platform === 'linux' ? readlinkSync(`/proc/self/fd/${standardError}`) : usualPath;
     const named = statSync(path, { throwIfNoEntry: false });
-    // A service manager may have opened the file in a folder that the service's user can't access.
+    // Use the path only if it leads to the open file. A service manager may have opened that file in a folder that this process cannot
+    // access.
     return named?.ino === open.ino && named.dev === open.dev ? path : undefined;
   } catch {
     return undefined;

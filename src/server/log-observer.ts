@@ -1,11 +1,11 @@
 /**
- * Writes the log of a node to its standard error: text for people, or one JSON object a line for programs.
+ * Writes the log of a node to its standard error: text for people, or one JSON object per line for programs.
  *
  *   2026-11-22T10:53:00.123Z warn  log.quarantined  skipped 4096 bytes of …  file=… offset=…
  *   {"time":"2026-11-22T10:53:00.123Z","level":"warn","event":"log.quarantined","message":"…","file":"…"}
  *
- * A line is lost if the disk is full, or if the reader has exited or stalls. The next line that can be written reports the number
- * of lost lines.
+ * A line is lost if the disk is full, or if the process that reads the log has exited or is stalled. The next line that can be written
+ * reports the number of lost lines.
  */
 
 import type { Writable } from 'node:stream';
@@ -15,10 +15,10 @@ import type { LogFields, LogLevel, Observer } from '../ports/observer.ts';
 
 export type LogFormat = 'text' | 'json';
 export const logFormats: readonly LogFormat[] = ['text', 'json'];
-/** In order of increasing severity. */
+/** The log levels, in order of increasing severity. */
 export const logLevels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
-/** Writes a line, or calls `onLost`, at once or later. Never throws. */
+/** Writes a line. If the write fails, calls `onLost`, either synchronously or later. Never throws. */
 export type WriteLine = (line: string, onLost: () => void) => void;
 
 export interface LogObserverOptions {
@@ -26,17 +26,17 @@ export interface LogObserverOptions {
   readonly level: LogLevel;
   readonly write: WriteLine;
   readonly nowMs: () => number;
-  /** Fields of every line. */
+  /** Fields to add to every line. */
   readonly fields?: LogFields;
 }
 
-/** Creates an observer that writes lines. The node itself keeps the counters. */
+/** Creates an observer that writes log lines. It ignores counters, which the node tracks itself. */
 export function createLogObserver(options: LogObserverOptions): Observer {
   const least = logLevels.indexOf(options.level);
   const format = options.format === 'json' ? formatJson : formatText;
   let lostLines = 0;
 
-  /** If the write fails, `lines` is added to the count of lost lines. */
+  /** Writes one line. If the write fails, adds `lines` to the count of lost lines. */
   function write(line: Omit<Line, 'time'>, lines: number): void {
     const time = new Date(options.nowMs()).toISOString();
     const fields = { ...options.fields, ...line.fields };
@@ -57,7 +57,10 @@ export function createLogObserver(options: LogObserverOptions): Observer {
   };
 }
 
-/** Writes lines to a stream; the caller handles its errors. If the reader is slow, lines are buffered up to a limit, and then dropped. */
+/**
+ * Returns a function that writes lines to a stream. The caller must handle the stream's error events. If the reader is slow, lines are
+ * buffered up to a limit, and further lines are dropped.
+ */
 export function lineWriter(stream: Writable): WriteLine {
   return (line, onLost) => {
     if (stream.writableLength > programLimits.unreadLogBytesMax) return onLost();

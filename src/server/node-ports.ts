@@ -1,8 +1,8 @@
 /**
  * Sets up a node's networking: the peer transport, the HTTP and Redis frontends, and their listening ports.
  *
- * A node can restart within its process. Each such incarnation opens new connections and listeners, on the same addresses as the
- * previous incarnation.
+ * A node can restart within its process, and each run is called an incarnation. Each incarnation opens new connections and listeners, on
+ * the same addresses as the previous incarnation.
  */
 
 import { join } from 'node:path';
@@ -61,7 +61,7 @@ import type { ServeSettings } from './serve-settings.ts';
 import { peerNames } from './peer-names.ts';
 import { UsersWatch } from './users-watch.ts';
 
-/** Timeout for fetching a debug page from another member; a slower member is left out. */
+/** Timeout for fetching a debug page from another member. A member that exceeds it is omitted from the result. */
 const pageTimeoutMs = 5_000;
 
 interface NodePortsOptions {
@@ -82,18 +82,18 @@ export class NodePorts {
   readonly #clientTls: ClientTls | undefined;
   readonly #credentials: TlsCredentials[] = [];
   #usersWatch: UsersWatch | undefined;
-  /** Counters of the parts outside the node. */
+  /** Counters of the components outside `DynamoNode`: the peer transport, listeners, TLS, access control and caches. */
   readonly #counters: Counters;
   readonly #access: Access;
-  /** The address for clients. It has the bound port as soon as the first incarnation listens. */
+  /** The address for clients. Its port is updated to the bound port once the first incarnation is listening. */
   #listen: Address;
   #answerLast: () => Promise<unknown> = () => Promise.resolve();
-  /** Undefined before the first incarnation. */
+  /** Returns the current cluster record (the agreed membership), or undefined before the first incarnation starts. */
   #record: () => ClusterRecord | undefined = () => undefined;
-  /** The present members; before the first incarnation, the nodes of the nodes file. */
+  /** Returns the current members. Before the first incarnation starts, returns the nodes listed in the nodes file. */
   #nodes: () => readonly ClusterNode[];
 
-  /** Reads the certificate for peers, if there is one. Throws `CONFIG_INVALID`. */
+  /** Reads the peer and client TLS certificates, if configured. Throws `CONFIG_INVALID`. */
   constructor(options: NodePortsOptions) {
     const { settings, clock, observer } = options;
     this.#options = options;
@@ -123,13 +123,13 @@ export class NodePorts {
     await this.#answerLast();
   }
 
-  /** Reads certificates and users again; invalid files are logged, and change nothing. */
+  /** Reloads the certificates and users. An invalid file is logged and ignored. */
   reload(): void {
     for (const credentials of this.#credentials) credentials.reload();
     void this.#usersWatch?.reload();
   }
 
-  /** Creates the ports of one incarnation. */
+  /** Creates the peer transport for one incarnation, and the function that starts its frontends and listeners. */
   of({ self, admission, record, peers }: Parameters<Machine['portsFor']>[0]): LifePorts {
     const { settings, clock, random } = this.#options;
     const { config } = settings;
@@ -145,7 +145,8 @@ export class NodePorts {
       siblings: describeSiblings(config.siblings),
       ...(this.#peerTls === undefined ? {} : { tls: this.#peerTls }),
       frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,
-      // Stored values may predate a reduction of `valueBytesMax`, and a cluster record may be larger than a small limit.
+      // This limit ignores the configured `valueBytesMax`: values may have been stored before it was lowered, and a cluster record may
+      // exceed it.
       laterFrameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
       silentMsMax: programLimits.peerSilenceFactor * config.timing.peerDownAfterMs,
       clock,
@@ -250,7 +251,7 @@ export class NodePorts {
       },
       httpProtocol(frontend.server, frontend),
     ];
-    // With a separate address for peers, the operator may want to keep peers off the address for clients.
+    // If peers have their own address, do not accept peer connections on the client address: the operator may want the two isolated.
     const peers = peerListen === undefined ? transport.protocols : [];
     const port = await listenOn(this.#listen, (port) => this.#forClients(served, port, peers));
     this.#listen = { ...this.#listen, port };
@@ -264,7 +265,7 @@ export class NodePorts {
     }
   }
 
-  /** The protocols of a client port: TLS, plaintext or both, and the peer protocols if `peers` share the port. */
+  /** The protocols that a client port accepts: TLS, plaintext or both, plus the protocols in `peers`. */
   #forClients(
     served: readonly PortProtocol[],
     port: () => SharedPort,
@@ -301,29 +302,32 @@ async function figuresOf(
   return { ...(await meter.read()), version, connections, lastBackupWallMs: await copies.lastBackupWallMs() };
 }
 
-/** Some systems cannot share a port. There the first worker gets it, and each other worker only has its own port. */
+/**
+ * Whether this worker listens on the client port that all workers share. On systems without `SO_REUSEPORT`, only the first worker does, and
+ * the other workers listen only on their own ports.
+ */
 function sharesPort({ node, listen }: ServeSettings, observer: Observer): boolean {
   if (canReusePort(process.platform, process.versions.node) || node.worker?.number === 1) return true;
-  const only = `clients reach this worker at ${formatAddress(listen)} only`;
+  const only = `clients can reach this worker only at ${formatAddress(listen)}`;
   observer.log(
     'warn',
     'worker.port-not-shared',
-    `this system or Node ${process.versions.node} can't share a port among processes: ${only}`,
+    `workers can't share a port on this system with Node ${process.versions.node}, so ${only}`,
   );
   return false;
 }
 
-/** The settings for a node that joins through this one, and the files that it must have. */
+/** The settings to send to a node that joins through this node, and which files the new node must have. */
 function joinTermsOf({ shared, peerTls, users, tls }: ServeSettings): JoinTerms {
   return {
     settings: shared,
     needsCertificate: peerTls?.mode === 'required',
-    // Without its users and certificates a new node would be open to all clients.
+    // Without the users and certificates from the nodes file, a new node would accept unauthenticated clients.
     needsNodesFile: users !== undefined || tls !== undefined,
   };
 }
 
-/** The nodes as Redis clients reach them. */
+/** Lists each node with its client address and worker ids, for the Redis frontend. */
 function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['members'] {
   return startedNodes({ nodes }).map((member) => ({
     ids: workersOfNode({ nodes }, member).map(({ id }) => id),
@@ -354,13 +358,13 @@ function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string
   };
 }
 
-/** The configured hosts of a node that only its own machine can reach; undefined for any other node. */
+/** If the node listens only on loopback addresses, returns its configured host names. Otherwise returns undefined. */
 function loopbackNamesOf({ listen, sharedListen, node }: ServeSettings): readonly string[] | undefined {
   if (![listen, sharedListen ?? listen].every(({ host }) => isLoopbackName(host))) return undefined;
   return [node.address.host, clientAddressOf(node).host];
 }
 
-/** The paths of the data, for operators. Hints are stored in the log too. */
+/** The storage paths to show to operators. Hints are stored in the log, so they have the same path. */
 function pathsOf({ dataDirectory }: ServeSettings): {
   readonly log: string;
   readonly snapshot: string;
@@ -370,7 +374,7 @@ function pathsOf({ dataDirectory }: ServeSettings): {
   return { log, snapshot: join(dataDirectory, snapshotDirectory), hints: log };
 }
 
-/** Reads the node's certificate for peers; undefined if they speak without TLS. Throws `CONFIG_INVALID`. */
+/** Loads the node's certificate for peer connections. Returns undefined if peer TLS is off. Throws `CONFIG_INVALID`. */
 function openPeerTls(
   { settings, clock, observer }: NodePortsOptions,
   record: () => ClusterRecord | undefined,
@@ -383,7 +387,7 @@ function openPeerTls(
   return new PeerTls({ self: node.id, mode: peerTls.mode, credentials, names, clock });
 }
 
-/** Reads the certificate for clients; undefined if they speak without TLS. Throws `CONFIG_INVALID`. */
+/** Loads the node's certificate for client connections. Returns undefined if client TLS is off. Throws `CONFIG_INVALID`. */
 function openClientTls(
   { settings: { tls, node }, clock, observer }: Pick<NodePortsOptions, 'settings' | 'clock' | 'observer'>,
   read: ReadCredentials,
@@ -394,7 +398,7 @@ function openClientTls(
   return new ClientTls({ credentials, asksForCertificates: tls.clientCertificates, clock, observer });
 }
 
-/** The state of TLS for operators; undefined without TLS. */
+/** Returns a function that reports the status of peer TLS to operators, or undefined if peer TLS is off. */
 function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() => PeerTlsStatus) | undefined {
   if (tls === undefined) return undefined;
   const isEncrypted = (peer: NodeId): boolean => transport.isEncrypted(peer);

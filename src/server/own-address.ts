@@ -1,8 +1,8 @@
 /**
- * Finds the node whose data is in a folder, for a health check that knows only the folder.
+ * Finds the address of the node that runs in a data directory, for a health check that is given only the directory.
  *
- * The address comes from `node.pid`, or from `workers.pid` for a node with workers. The schema of `pid-file.ts` is not used,
- * because loading it takes longer than the check itself.
+ * The address comes from `node.pid`, or from `workers.pid` for a node with workers. The file is not validated with the schema in
+ * `pid-file.ts`, because importing that module takes longer than the health check itself.
  */
 
 import { readFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { localAddressOf, parseListenAddress, type Address, type AddressTls } from '../program/address.ts';
 import { errnoOf } from '../platform/disk/disk-error.ts';
 
-/** Undefined when no node serves the folder. */
+/** Returns the address of the node that runs in `folder`, or undefined if no pid file there has an address. */
 export function addressOfNodeIn(folder: string): Address | undefined {
   for (const name of ['workers.pid', 'node.pid']) {
     const written = contentOf(join(folder, name));
@@ -21,7 +21,7 @@ export function addressOfNodeIn(folder: string): Address | undefined {
   return undefined;
 }
 
-/** The address in a pid file; undefined without a file, or after a power cut that tore it. */
+/** Reads the address from a pid file. Returns undefined if the file is missing, or was left incomplete by a power failure. */
 function contentOf(path: string): { readonly address: string; readonly tls?: AddressTls } | undefined {
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as { readonly address: string };

@@ -7,8 +7,9 @@ import type { ClusterNode } from '../config/cluster-node.ts';
 import { nodesOfRecord, type FileNodes } from '../config/record-nodes.ts';
 
 /**
- * Former members count too: a removed member may come back to hand over its records, and a node of the nodes file may have to be
- * told of its removal. Without a cluster record (the agreed membership), the nodes file defines the members.
+ * Returns a function that lists the accepted certificate names for a peer id. Former members are included: a removed member may reconnect
+ * to hand over its records, and a node that is still in the nodes file may have to be notified of its removal. If there is no cluster
+ * record (the agreed membership), the nodes file defines the members.
  */
 export function peerNames(
   record: Pick<ClusterRecord, 'members' | 'removed'> | undefined,

@@ -1,10 +1,10 @@
 /**
- * `node.pid` in a data directory names the process that serves it, so that `ps`, `kill` and `down` find it.
+ * The pid file. `node.pid` identifies the process that is using a data directory, so that the `ps`, `kill` and `down` commands can find it.
  *
- * The node writes the file before it opens its store and removes it after a clean stop; a crash leaves it behind. The system
- * reuses pids, so the file also holds the start time of the process and its machine (boot, container). The file also identifies its
- * folder, so that it is ignored in a copy of the data directory. The file is not a lock: the disk port keeps a second process out
- * (`ports/disk.ts`).
+ * The node writes the file before it opens its store and removes it after a clean stop; a crash leaves it behind. The system reuses pids,
+ * so the file also holds the start time of the process, and its "realm": the boot id, pid namespace and host name. The file also identifies
+ * its folder, so that it is ignored in a copy of the data directory. The file is not a lock: a separate directory lock keeps a second
+ * process out (`ports/disk.ts`).
  *
  *   {"pid":4711,"startTime":"…","realm":"…","startMark":"","folder":"2049:131",
  *    "address":"127.0.0.1:9001","tls":{"ca":"/etc/ca.crt","name":"n1"},"startedAtMs":1700000000000}
@@ -24,13 +24,13 @@ import { withReserve } from '../storage/node-files/reserve.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 
 export const pidFileName = 'node.pid';
-/** Names the process that starts the workers of a node. Each worker has its own `node.pid` too. */
+/** The pid file of the main process that starts a node's workers. Each worker also has its own `node.pid`. */
 export const workersPidFileName = 'workers.pid';
 
 const run = promisify(execFile);
 const startCommandTimeoutMs = 10_000;
 
-/** Makes the system print a time in the same format, whatever the language and time zone of the terminal. */
+/** Environment variables that make `ps` print times in a fixed format, whatever the user's locale and time zone. */
 const plainWords = { LC_ALL: 'C', TZ: 'UTC' } as const;
 
 const pidFileSchema = z.object({
@@ -38,7 +38,7 @@ const pidFileSchema = z.object({
   startTime: z.string(),
   realm: z.string(),
   startMark: z.string(),
-  /** The folder that the file was written to, see `folderMark`. compat(0.1.0): that release leaves it out. */
+  /** Identifies the folder that the file was written to (see `folderMark`). compat(0.1.0): that release omits this field. */
   folder: z.string().optional(),
   address: z.string(),
   startedAtMs: z.int(),
@@ -46,7 +46,7 @@ const pidFileSchema = z.object({
 
 export type RunningProcess = z.infer<typeof pidFileSchema>;
 
-/** Names this process as the one that serves the data directory. */
+/** Writes this process's pid file into the data directory. */
 export async function writePidFile(
   dataDirectory: string,
   address: Address,
@@ -75,8 +75,8 @@ export async function writePidFile(
 }
 
 /**
- * The process that served the data directory last, if it left without a clean stop. The caller holds the lock of the directory, so
- * that process has exited.
+ * Returns the previous process that used the data directory, if it did not shut down cleanly. The caller must hold the directory lock,
+ * which proves that the previous process has exited.
  */
 export async function processBefore(dataDirectory: string): Promise<RunningProcess | undefined> {
   const written = await readPidFile(dataDirectory, pidFileName);
@@ -84,13 +84,13 @@ export async function processBefore(dataDirectory: string): Promise<RunningProce
   return (await isOfCopy(written, dataDirectory)) ? undefined : written;
 }
 
-/** Removes the file unless it names another process. */
+/** Removes the pid file, unless it belongs to another process. */
 export async function removePidFile(dataDirectory: string, name = pidFileName): Promise<void> {
   const written = await readPidFile(dataDirectory, name);
   if (written?.pid === process.pid) await rm(join(dataDirectory, name), { force: true });
 }
 
-/** The process that serves the data directory now; undefined when none does. */
+/** Returns the running process that is using the data directory, or undefined if there is none. */
 export async function runningProcess(
   dataDirectory: string,
   name = pidFileName,
@@ -105,32 +105,32 @@ async function isOfCopy({ folder }: RunningProcess, dataDirectory: string): Prom
   return folder !== undefined && folder !== (await folderMark(dataDirectory));
 }
 
-/** Distinguishes a folder from its copies: its device and inode numbers. */
+/** Returns the device and inode numbers of a folder, which distinguish it from its copies. */
 async function folderMark(path: string): Promise<string> {
   const { dev, ino } = await stat(path, { bigint: true });
   return `${dev}:${ino}`;
 }
 
-/** Whether this exact process still runs, even if it has removed its file. */
+/** Whether the process is still running, even if it has removed its pid file. Another process that reuses the pid does not match. */
 export async function stillRuns(found: RunningProcess): Promise<boolean> {
   if (!sharesPids(found.realm, ownIdentity().realm) || !isRunning(found)) return false;
   return await hasStartMark(found.pid, found.startMark);
 }
 
-/** The content of the file, which may be out of date; undefined when it is missing or torn. */
+/** Reads the pid file, which may be stale. Returns undefined if the file is missing or corrupt. */
 async function readPidFile(dataDirectory: string, name: string): Promise<RunningProcess | undefined> {
   let text: string;
   try {
     text = await readFile(join(dataDirectory, name), 'utf8');
   } catch (error) {
     if (errnoOf(error) === 'ENOENT') return undefined;
-    // An unreadable file could name a running process.
+    // Do not treat an unreadable file as missing, because its process may still be running.
     throw error;
   }
   try {
     return pidFileSchema.parse(JSON.parse(text));
   } catch {
-    // A power cut has torn the file and killed its process too.
+    // The file was left incomplete by a power failure, which also killed its process.
     return undefined;
   }
 }
@@ -144,8 +144,8 @@ async function hasStartMark(pid: number, mark: string): Promise<boolean> {
 }
 
 /**
- * The start time of a process as the system prints it, where there is no `/proc` to read it from. Without this check, `down` after
- * a reboot could kill an unrelated process. Empty on Linux, and when there is no such process.
+ * Gets the start time of a process from a system command, on systems without `/proc`. Comparing start times keeps `down` from killing an
+ * unrelated process that reuses the pid after a reboot. Returns an empty string on Linux, or if there is no such process.
  */
 async function startMarkOf(pid: number, words: NodeJS.ProcessEnv = plainWords): Promise<string> {
   const command = startTimeCommand(process.platform, pid);
@@ -157,12 +157,12 @@ async function startMarkOf(pid: number, words: NodeJS.ProcessEnv = plainWords): 
     });
     return stdout.trim();
   } catch {
-    // Both commands fail only when there is no such process.
+    // `ps` and PowerShell fail only when there is no such process.
     return '';
   }
 }
 
-/** The command that prints the start time of a process; undefined on Linux, which needs none. */
+/** The command that prints the start time of a process; undefined on Linux, where the time is read from `/proc`. */
 export function startTimeCommand(
   platform: NodeJS.Platform,
   pid: number,

@@ -80,8 +80,8 @@ test('the command line wins over the file', async () => {
   assert.deepEqual(settings.warnings, [
     '--engine: the log is now the only storage engine, and classic-level data is converted automatically: ' +
       'remove this setting',
-    'there are no users, so everybody who reaches :9001 may read, change and delete everything: ' +
-      'add some with mini-dynamo user add',
+    'no users are configured, so anyone who can reach :9001 can read, change and delete all data: ' +
+      'create a user with mini-dynamo user add',
   ]);
 });
 
@@ -109,14 +109,8 @@ test('a joined node contacts a member again only if its address has changed', as
   const given = { id: 'n3', dataDir, join: here(port), listen: here(9003) };
   const { peerListen } = await settingsFor({ ...given, peerListen: here(9103) });
   assert.deepEqual([asked, peerListen], [0, here(9103)]);
-  await assert.rejects(
-    settingsFor({ ...given, peerListen: here(9203) }),
-    /through which n3 should join|can't join/,
-  );
-  await assert.rejects(
-    settingsFor({ ...given, listen: here(9004) }),
-    /through which n3 should join|can't join/,
-  );
+  await assert.rejects(settingsFor({ ...given, peerListen: here(9203) }), /n3 can't join/);
+  await assert.rejects(settingsFor({ ...given, listen: here(9004) }), /n3 can't join/);
   assert.equal(asked, 2);
   // The file says where it is for the others, wherever it listens itself.
   await settingsFor({ ...given, config, listen: here(9005) });
@@ -139,7 +133,7 @@ test('a node warns if other machines cannot reach its address', async () => {
 test('a file with several nodes needs the id of this one', async () => {
   await assert.rejects(
     settingsFor({ config }),
-    /several nodes: say which one this is with --id \(n1, n2, n3\)/,
+    /several nodes: use --id to choose the node to start \(n1, n2, n3\)/,
   );
 });
 
@@ -153,7 +147,7 @@ test('an id that is missing in the file is refused', async () => {
 test('--peer-listen needs a peerAddr for peers to connect to', async () => {
   await assert.rejects(
     settingsFor({ id: 'n1', config, peerListen: { host: '', port: 9102 } }),
-    /--peer-listen needs a "peerAddr" of n1/,
+    /--peer-listen needs a "peerAddr" for n1/,
   );
 });
 
@@ -195,15 +189,18 @@ test('ports that would differ from worker to worker, or that do not exist, are r
   const anywhere = { host: '127.0.0.1', port: 0 };
   await assert.rejects(
     settingsFor({ workers: 2, listen: anywhere }),
-    /--listen needs a port for several workers/,
+    /--listen needs a fixed port if there are several workers/,
   );
-  await assert.rejects(settingsFor({ workers: 2, peerListen: anywhere }), /--peer-listen needs a port/);
+  await assert.rejects(settingsFor({ workers: 2, peerListen: anywhere }), /--peer-listen needs a fixed port/);
   await assert.rejects(
     settingsFor({ workers: 3, peerListen: { host: '127.0.0.1', port: 65_534 } }),
     /has port 65534, but the maximum is 65533/,
   );
-  await assert.rejects(settingsFor({ peerListen: anywhere }), /a node alone has no peers/);
-  await assert.rejects(settingsFor({ workers: 2, worker: 3 }), /--worker 3: n1 has only 2/);
+  await assert.rejects(settingsFor({ peerListen: anywhere }), /a single node has no peers/);
+  await assert.rejects(
+    settingsFor({ workers: 2, worker: 3 }),
+    /--worker 3 is out of range: the worker count of n1 is 2/,
+  );
 });
 
 test('the file says how many workers a node has, because its peers must know them', async () => {
@@ -222,7 +219,7 @@ test('the file says how many workers a node has, because its peers must know the
 
   await assert.rejects(
     settingsFor({ id: 'n1', config: path, workers: 'auto' }),
-    /--workers auto is 4 here, and .*workers\.json gives n1 2: .* write "workers": 4 at n1 in the file of/,
+    /--workers auto \(4 on this machine\) does not match .* n1 in .*workers\.json \(2\)\. .* set "workers": 4 for n1/,
   );
   await assert.rejects(settingsFor({ id: 'n2', config: path, workers: 3 }), /write "workers": 3 at n2/);
   await assert.rejects(settingsFor({ id: 'n1-2', config: path }), /n1-2 is a worker of n1.*serve --id n1/);

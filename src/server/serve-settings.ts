@@ -1,8 +1,8 @@
 /**
  * Combines the command line of `serve` and the nodes file into the settings of one process.
  *
- * For settings of this one node, such as `--listen` and `--durability`, the command line wins. Without `--id`
- * and `--config` the node is a cluster of one.
+ * For per-node settings, such as `--listen` and `--durability`, the command line takes precedence. Without `--id` and `--config`, the node
+ * runs as a single-node cluster.
  */
 
 import { join } from 'node:path';
@@ -47,18 +47,16 @@ export interface ServeOptions {
   readonly engine?: Engine;
   /** False switches anti-entropy off on this node, even if the nodes file allows it. */
   readonly antiEntropy?: boolean;
-  /** The number of processes of the node. */
+  /** The number of worker processes. */
   readonly workers?: WorkerCount;
-  /** The number of this worker, given by the process that starts the workers. */
+  /** The number of this worker, from 1. It is passed by the main process that starts the workers. */
   readonly worker?: number;
   readonly peerCa?: string;
   readonly peerCert?: string;
   readonly peerKey?: string;
   /** A member through which a new node joins the cluster. */
   readonly join?: Address;
-  /**
-   * The address at which other members reach a node that joins; by default the address at which it listens.
-   */
+  /** The address that a joining node advertises to the other members. Defaults to its listen address. */
   readonly addr?: Address;
   readonly zone?: string;
   readonly weight?: number;
@@ -66,7 +64,7 @@ export interface ServeOptions {
   readonly logLevel: LogLevel;
 }
 
-/** The settings of one node, with its own files in `tls` and `peerTls`. */
+/** The settings of one node. The paths in `tls` and `peerTls` are resolved to this node's own certificate files. */
 export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> {
   readonly config: NodeConfig;
   readonly node: ClusterNode;
@@ -75,14 +73,14 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   /** The cluster record (membership and settings) that this node received when it joined; undefined for founding members. */
   readonly joined: ClusterRecord | undefined;
   readonly listen: Address;
-  /** A separate address for peers; undefined if they use `listen` too. */
+  /** A separate address for peer connections; undefined if peers connect to `listen`. */
   readonly peerListen: Address | undefined;
-  /** The address that all workers of the node share for clients; undefined without workers. */
+  /** The client address that all workers of the node share; undefined for a single-process node. */
   readonly sharedListen: Address | undefined;
-  /** The number of processes of the node. */
+  /** The number of worker processes. */
   readonly workers: number;
   readonly dataDirectory: string;
-  /** The nodes file, whose users may change; undefined for a node without one. */
+  /** The path of the nodes file, which is watched for changes to the users; undefined if the node has no nodes file. */
   readonly nodesFile: string | undefined;
   /** True for a single node without a nodes file. */
   readonly standalone: boolean;
@@ -90,22 +88,22 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
 
 export type WorkerCount = number | 'auto';
 
-/** Finds addresses for a standalone node if the command line has none. */
+/** Finds free addresses for a standalone node when the command line specifies none. */
 export interface FreeAddresses {
   /** The address for clients. */
   listen(): Promise<Address>;
-  /** The first of `workers` free ports in a row. */
+  /** Finds `workers` consecutive free ports, and returns the address with the first port. */
   peerListen(workers: number): Promise<Address>;
-  /** The number of workers for `auto`. */
+  /** The number of CPU cores, which is the number of workers for `--workers auto`. */
   readonly cores: number;
 }
 
 const standaloneId = 'n1';
-/** Separate from the folders of `up`, whose n1 belongs to another cluster. */
+/** Separate from the data directories of `mini-dynamo up`, because its n1 belongs to a different cluster. */
 const standaloneDataRoot = join(defaultDataRoot, 'standalone');
 
 /**
- * Returns the settings of this process or, for a node with workers, of its first worker. Throws
+ * Returns the settings of this process. In the main process of a node with workers, returns the settings of the first worker. Throws
  * `CONFIG_INVALID` or `UsageFailure`.
  */
 export async function serveSettings(options: ServeOptions, free: FreeAddresses): Promise<ServeSettings> {
@@ -125,12 +123,14 @@ export async function serveSettings(options: ServeOptions, free: FreeAddresses):
   refuseWorkerAlone(node, options);
   const workers = workersOfNode(settings, node).length;
   if (asked !== undefined && asked !== workers) {
-    const given = options.workers === 'auto' ? `auto is ${asked} here` : asked;
+    const given = options.workers === 'auto' ? `auto (${asked} on this machine)` : asked;
     if (joined !== undefined)
-      throw new UsageFailure(`--workers ${given}, and ${id} has joined with ${workers}.`);
+      throw new UsageFailure(
+        `--workers ${given} does not match the worker count with which ${id} joined the cluster (${workers}).`,
+      );
     throw new UsageFailure(
-      `--workers ${given}, and ${settings.path ?? defaultConfigPath} gives ${id} ${workers}: the other nodes must know the number of workers, ` +
-        `so write "workers": ${asked} at ${id} in the file of every node.`,
+      `--workers ${given} does not match the worker count of ${id} in ${settings.path ?? defaultConfigPath} (${workers}). ` +
+        `All nodes must agree on it, so set "workers": ${asked} for ${id} in the nodes file of every node.`,
     );
   }
   const own = merged(settings, options, workerOf(settings, node, options.worker));
@@ -145,7 +145,10 @@ export async function serveSettings(options: ServeOptions, free: FreeAddresses):
   };
 }
 
-/** The settings of a node that has joined, or joins now; undefined for a node of the nodes file. */
+/**
+ * Returns the settings that the node received when it joined, after joining the cluster if necessary. Returns undefined for a founding
+ * member, which is configured by the nodes file.
+ */
 async function joinedNode(
   options: ServeOptions,
   workers: number,
@@ -158,8 +161,8 @@ async function joinedNode(
   }
   const dataDirectory = dataDir ?? join(defaultDataRoot, id);
   const listed = file?.nodes.find((node) => node.id === id);
-  // `--join` often stays on the command line after the node has joined. A node restored from a backup must start without contacting
-  // that member, since no member may be up yet.
+  // `--join` often stays on the command line after the node has joined. A node restored from a backup must start without contacting the
+  // `--join` address, since no member may be up yet.
   const isRestored = through !== undefined && !(await hasData(dataDirectory));
   const isElsewhere = file !== undefined && (listed === undefined || isRestored);
   const known =
@@ -185,8 +188,8 @@ async function joinedNode(
 }
 
 /**
- * The member to join through: the `--join` address with the nodes file's TLS settings or, if it does not answer, another node from that
- * file.
+ * Chooses the member to send the join request to. Tries the `--join` address first, with the TLS settings of the nodes file. If that
+ * address does not respond, tries the other nodes in the file.
  */
 async function memberToAsk(given: Address, id: string, file: ClusterSettings | undefined): Promise<Address> {
   if (file === undefined) return given;
@@ -201,10 +204,10 @@ async function memberToAsk(given: Address, id: string, file: ClusterSettings | u
   return probed.kind === 'found' ? probed.address : through;
 }
 
-/** The addresses at which others reach a node; undefined where no option or file gives one. */
+/** The addresses that a node advertises. A field is undefined if neither an option nor the nodes file specifies it. */
 interface Place {
   readonly address: Address | undefined;
-  /** Undefined if peers use `address` too. */
+  /** The address for peer connections; undefined if peers connect to `address`. */
   readonly peerAddr: Address | undefined;
 }
 
@@ -214,8 +217,8 @@ function placeOf(node: ClusterNode): Place {
 }
 
 /**
- * The addresses in the options. An address such as `0.0.0.0` is left out, since other nodes can't connect to
- * it.
+ * The advertised addresses according to the command line. A wildcard address such as `0.0.0.0` is omitted, since other nodes cannot connect
+ * to it.
  */
 function placeIn({ addr, listen, peerListen }: ServeOptions): Place {
   const isReachable = (given: Address): boolean => parseAddress(formatAddress(given)).ok;
@@ -225,7 +228,7 @@ function placeIn({ addr, listen, peerListen }: ServeOptions): Place {
   return { address, peerAddr: isTold ? peerListen : address && { ...address, port: peerListen.port } };
 }
 
-/** Whether the other members still look for a node at its former address. */
+/** Whether the node's address differs from its address in the cluster record, which the other members use. */
 function hasOtherAddress({ record }: JoinedNode, id: string, { address, peerAddr }: Place): boolean {
   const isOther = (now: Address | undefined, before: string): boolean =>
     now !== undefined && formatAddress(now) !== before;
@@ -234,7 +237,7 @@ function hasOtherAddress({ record }: JoinedNode, id: string, { address, peerAddr
   );
 }
 
-/** The members of a new node that is in no nodes file: one for each worker. */
+/** Builds the members for a new node that is not listed in a nodes file. Each worker is a separate member. */
 function joiningNodes(options: ServeOptions, id: NodeId, workers: number): readonly ClusterNode[] {
   const { listen, zone, weight } = options;
   const { address, peerAddr } = placeIn(options);
@@ -242,7 +245,7 @@ function joiningNodes(options: ServeOptions, id: NodeId, workers: number): reado
     throw new UsageFailure(
       listen === undefined
         ? `--join needs --listen, the address of ${id}.`
-        : `Other nodes can't connect to ${formatAddress(listen)}: give the address by which they reach ${id} with --addr.`,
+        : `Other nodes can't connect to ${formatAddress(listen)}: use --addr to specify an address at which they can reach ${id}.`,
     );
   }
   const entry = { id, addr: address, peerAddr, zone, weight, workers };
@@ -263,7 +266,7 @@ async function settingsOfJoined(
   );
   if (file === undefined && needsNodesFile) {
     throw new UsageFailure(
-      `${id} needs the nodes file of the cluster, which has the users or the client TLS settings: give it with --config.`,
+      `${id} needs the nodes file of the cluster, because that file has the users or the client TLS settings. Pass it with --config.`,
     );
   }
   if (file === undefined) return await parseSharedSettings(settings, { nodes: own, path });
@@ -276,7 +279,7 @@ async function standalone(
   free: FreeAddresses,
 ): Promise<ServeSettings> {
   if (options.peerListen !== undefined && workers === 1) {
-    throw new UsageFailure('--peer-listen needs --workers or a nodes file: a node alone has no peers.');
+    throw new UsageFailure('--peer-listen needs --workers or a nodes file: a single node has no peers.');
   }
   const listen = options.listen ?? (await free.listen());
   const peerListen = options.peerListen ?? (workers > 1 ? await free.peerListen(workers) : undefined);
@@ -294,19 +297,21 @@ async function standalone(
   return merged(settings, given, workerOf(settings, nodeOf(settings, standaloneId), options.worker));
 }
 
-/** Finds a worker of the node by its number. Without workers, 1 is the node itself. */
+/** Finds a worker of the node by its number. For a single-process node, worker 1 is the node itself. */
 function workerOf(settings: ClusterSettings, node: ClusterNode, number = 1): ClusterNode {
   const workers = workersOfNode(settings, node);
   const worker = workers[number - 1];
   if (worker !== undefined) return worker;
-  throw new UsageFailure(`--worker ${number}: ${node.id} has only ${workers.length}.`);
+  throw new UsageFailure(
+    `--worker ${number} is out of range: the worker count of ${node.id} is ${workers.length}.`,
+  );
 }
 
 function refuseWorkerAlone(node: ClusterNode, options: ServeOptions): void {
   const { worker } = node;
   if (worker === undefined || worker.number === 1) return;
   throw new UsageFailure(
-    `${options.id ?? node.id} is a worker of ${worker.node}, which starts all of its workers: ` +
+    `${options.id ?? node.id} is a worker of ${worker.node} and cannot be started alone. To start all workers, run: ` +
       `serve --id ${worker.node}`,
   );
 }
@@ -315,7 +320,7 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
   const { worker } = node;
   if (options.peerListen !== undefined && node.peerAddress === undefined && worker === undefined) {
     throw new UsageFailure(
-      `--peer-listen needs a "peerAddr" of ${node.id} in the nodes file, for its peers to connect to.`,
+      `--peer-listen needs a "peerAddr" for ${node.id} in the nodes file, so that its peers know where to connect.`,
     );
   }
   const listening = worker === undefined ? listenAlone(options, node) : listenAsWorker(options, node, worker);
@@ -359,14 +364,14 @@ function openDoorRemarks(
   if (users === undefined) {
     if (forClients === undefined) return [];
     return [
-      `there are no users, so everybody who reaches ${forClients} may read, change and delete everything: ` +
-        'add some with mini-dynamo user add',
+      `no users are configured, so anyone who can reach ${forClients} can read, change and delete all data: ` +
+        'create a user with mini-dynamo user add',
     ];
   }
   const forPeers = outside([peerListen ?? listen]);
   if (forPeers === undefined || peerTls !== undefined || nodes.length === 1) return [];
   return [
-    `there are users but no peerTls, so whoever reaches ${forPeers} can still impersonate a node: see docs/operations/security.md#tls`,
+    `users are configured but peerTls is not, so anyone who can reach ${forPeers} can still impersonate a node: see docs/operations/security.md#tls`,
   ];
 }
 
@@ -398,11 +403,13 @@ function listenAsWorker(
 ): Listening {
   if (listen?.port === 0) {
     throw new UsageFailure(
-      '--listen needs a port for several workers: with port 0 each would choose a different port.',
+      '--listen needs a fixed port if there are several workers: with port 0, each worker would choose a different port.',
     );
   }
   if (peerListen?.port === 0) {
-    throw new UsageFailure('--peer-listen needs a port for several workers: their peers must know it.');
+    throw new UsageFailure(
+      '--peer-listen needs a fixed port if there are several workers, because their peers must know it.',
+    );
   }
   return {
     listen:
@@ -420,7 +427,7 @@ function onlyId(settings: ClusterSettings): string {
   if (only !== undefined && others.length === 0) return only.id;
   const ids = nodes.map((node) => node.id).join(', ');
   throw new UsageFailure(
-    `${settings.path ?? 'The nodes file'} has several nodes: say which one this is with --id (${ids}).`,
+    `${settings.path ?? 'The nodes file'} has several nodes: use --id to choose the node to start (${ids}).`,
   );
 }
 

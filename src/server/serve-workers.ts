@@ -1,9 +1,8 @@
 /**
- * `serve` for a node with workers: this process starts them, keeps them running and stops them. It serves no
- * requests itself.
+ * Implements `serve` for a node with workers. This main process starts, supervises and stops the workers, and serves no requests itself.
  *
- * SIGINT and SIGTERM stop all workers cleanly within a timeout; a second signal kills them. If this process is killed, its
- * channels to the workers close, and they exit too.
+ * SIGINT and SIGTERM stop all workers cleanly within a timeout; a second signal kills them. If the main process is killed, its IPC channels
+ * close, and the workers exit too.
  */
 
 import { StoreError } from '../core/errors.ts';
@@ -27,11 +26,11 @@ import {
 import { launchWorker } from './worker-channel.ts';
 import { describeEnd, WorkerSupervisor, type WorkerEnd } from './worker-supervisor.ts';
 
-/** Longer than a worker's own timeout of 15 s, shorter than the 20 s of `down`. */
+/** Time limit for a clean stop. It is longer than a worker's own limit of 15 s, and shorter than the 20 s that `mini-dynamo down` waits. */
 const stopBoundMs = 17_000;
 
 /**
- * Runs the workers of a node and resolves to the exit code once all have stopped. `settings` are those of the first worker. If the
+ * Runs the workers of a node and resolves to the exit code once all have stopped. `settings` are the first worker's settings. If the
  * workers cannot start, throws `CONFIG_INVALID`, `DIRECTORY_LOCKED`, `CommandFailure` or `UsageFailure`.
  */
 export async function serveWorkers(
@@ -45,7 +44,8 @@ export async function serveWorkers(
   const folders: WorkerFolders = { dataDirectory, workers, hasCopies: settings.config.quorum.n > 1 };
   await checkWorkerFolders(folders);
   await refuseSecond(dataDirectory);
-  // The workers of another node could share this port too, and clients would reach either node at random.
+  // Check that the port is free. With `SO_REUSEPORT`, the workers could bind a port that another node uses, and clients would reach either
+  // node at random.
   await refuseTaken(sharedListen);
   await refuseWorkers(settings);
   await makeWorkerFolders(folders);
@@ -65,9 +65,14 @@ export async function serveWorkers(
   const asked = stopWhenAsked(supervisor, observer);
   const started = await supervisor.start();
   if (started.kind === 'serving') {
-    observer.log('info', 'workers.started', `${workers} workers serve ${formatAddress(sharedListen)}`, {
-      pids: supervisor.pids.join(','),
-    });
+    observer.log(
+      'info',
+      'workers.started',
+      `${workers} workers are listening on ${formatAddress(sharedListen)}`,
+      {
+        pids: supervisor.pids.join(','),
+      },
+    );
     announce(localAddressOf(sharedListen));
     await Promise.race([asked, supervisor.ended]);
   }
@@ -75,13 +80,11 @@ export async function serveWorkers(
   await removePidFile(dataDirectory, workersPidFileName);
   if (started.kind === 'failed') {
     const end = describeEnd(started.end);
-    const message = `Worker ${started.worker} ${end} before it served, so none is kept running.`;
+    const message = `Worker ${started.worker} ${end} during startup, so all workers were stopped.`;
     throw started.end.code === exitCodes.usage ? new UsageFailure(message) : new CommandFailure(message);
   }
   if (started.kind === 'stopped' && ends.some(({ code }) => code === exitCodes.workerGone)) {
-    throw new UsageFailure(
-      `${settings.config.id} is no member of the cluster any more, so it does not start.`,
-    );
+    throw new UsageFailure(`${settings.config.id} is no longer a member of the cluster, so it cannot start.`);
   }
   return exitCodeOfEnds(ends, observer);
 }
@@ -94,7 +97,11 @@ function stopWhenAsked(supervisor: WorkerSupervisor, observer: Observer): Promis
       observer.log('info', 'workers.stopping', `${signal}: stopping all workers`);
       for (const again of ['SIGINT', 'SIGTERM'] as const) process.on(again, () => supervisor.kill());
       const bound = setTimeout(() => {
-        observer.log('error', 'workers.stop_too_slow', `not stopped within ${stopBoundMs} ms; killing them`);
+        observer.log(
+          'error',
+          'workers.stop_too_slow',
+          `the workers did not stop within ${stopBoundMs} ms; killing them`,
+        );
         supervisor.kill();
       }, stopBoundMs);
       bound.unref();
@@ -112,8 +119,8 @@ function exitCodeOfEnds(ends: readonly WorkerEnd[], observer: Observer): number 
 }
 
 /**
- * The command line of this process, plus the values that it chose itself (worker count, free ports), because all workers must use the
- * same values.
+ * The command line for the workers: the arguments of this process, plus the values that it chose itself (worker count, free ports), because
+ * all workers must use the same values.
  */
 function commandLineOf(settings: ServeSettings): readonly string[] {
   const { sharedListen, listen, workers, standalone } = settings;
@@ -127,13 +134,13 @@ async function refuseSecond(dataDirectory: string): Promise<void> {
   if (running === undefined) return;
   throw new StoreError(
     'DIRECTORY_LOCKED',
-    `process ${running.pid} runs the workers of ${dataDirectory} already`,
+    `process ${running.pid} is already running workers in ${dataDirectory}`,
   );
 }
 
 /**
- * Checks the address and the data of every worker before the first one starts. Otherwise a single failure could leave the other
- * workers with new, empty data.
+ * Checks the address and the data directory of every worker before any worker starts. Otherwise, if one worker failed to start, the others
+ * might already have initialised new, empty stores.
  */
 async function refuseWorkers({ config, node, nodes, dataDirectory, listen }: ServeSettings): Promise<void> {
   for (const { id, worker } of nodes.filter((other) => other.worker?.node === node.worker?.node)) {

@@ -1,8 +1,8 @@
 /**
  * Logs when client-visible problems start and stop: lost read or write quorums, and failing requests.
  *
- * The log checks once a second. It reports a problem immediately, and the recovery only after a quiet period, so the log stays
- * short for a node that flaps, or fails ten thousand requests a second.
+ * The node is checked once a second. A problem is logged immediately, but a recovery only after a quiet period. This keeps the log short
+ * even if the node flaps, or fails ten thousand requests a second.
  */
 
 import { formatDuration } from '../core/duration-text.ts';
@@ -13,13 +13,13 @@ import { BackgroundTask } from '../replica/background-task.ts';
 import { programLimits } from '../program/program-limits.ts';
 
 export interface ServiceLogOptions {
-  /** The running node; undefined while its next incarnation starts. */
+  /** Returns the running node, or undefined during an in-process restart. */
   readonly node: () => Pick<NodeApi, 'readiness' | 'counters'> | undefined;
   readonly clock: Clock;
   readonly observer: Observer;
 }
 
-/** The counters of failed requests, by the name of their field in the log. */
+/** Maps each field of the `requests.failing` log line to the failure counters that it sums. */
 const failures = {
   reads: ['gets.unavailable'],
   writes: ['puts.unknown'],
@@ -33,12 +33,12 @@ export class ServiceLog {
   readonly #startedMs: number;
   /** The readiness that was last logged; undefined if none has been logged yet. */
   #isReady: boolean | undefined;
-  /** The times at which the node last became ready, and last ceased to be ready. */
+  /** The times of the node's latest transitions to ready and to not ready. */
   #readySinceMs: number | undefined;
   #notReadySinceMs: number;
-  /** The failures that have been logged, by kind. */
+  /** The number of failures logged so far, by kind. */
   readonly #told = new Map<string, number>();
-  /** The time of the latest line about failed requests; undefined while no request fails. */
+  /** When failed requests were last logged; undefined while no requests are failing. */
   #failingToldMs: number | undefined;
 
   constructor(options: ServiceLogOptions) {
@@ -76,7 +76,7 @@ export class ServiceLog {
     const { ready, read, write, message } = readiness;
     if (!ready) {
       this.#readySinceMs = undefined;
-      // Members that start together need a moment to find each other.
+      // Do not warn right after startup: members that start together need a moment to connect to each other.
       const isStarting =
         this.#isReady === undefined && nowMs - this.#startedMs < programLimits.serviceSteadyMs;
       if (this.#isReady === false || isStarting) return;
@@ -118,14 +118,14 @@ export class ServiceLog {
     }
   }
 
-  /** The failures since the last call, by kind. */
+  /** The number of failures since the last call, by kind. */
   #failuresToTell(counters: ReturnType<NodeApi['counters']>): Readonly<Record<string, number>> {
     const fresh: Record<string, number> = {};
     for (const [kind, names] of Object.entries(failures)) {
       const count = names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
       const told = this.#told.get(kind) ?? 0;
       this.#told.set(kind, count);
-      // The counters start at zero in a new incarnation.
+      // The counters reset to zero when the node restarts in-process.
       const more = count < told ? count : count - told;
       if (more > 0) fresh[kind] = more;
     }

@@ -16,7 +16,7 @@ export function startOf(
   if (process.env['INVOCATION_ID'] !== undefined && process.env['JOURNAL_STREAM'] !== undefined)
     return 'sudo systemctl start mini-dynamo';
   if (process.env['KUBERNETES_SERVICE_HOST'] !== undefined) return `kubectl describe pod ${name}`;
-  // The image has its data in `/data`. People may also start nodes by hand in a container.
+  // Recognise the official Docker image by its data directory, `/data`. In other containers, nodes may have been started by hand.
   const isImage = containerGateway() !== undefined && dataDirectory === '/data';
   return isImage ? `docker compose start ${name}` : `npx mini-dynamo start ${name}`;
 }

@@ -37,7 +37,7 @@ test('a list with other founders than the first one is refused', async (t) => {
   const longer = [...three, '240.0.0.4:9001'];
   await assert.rejects(startNode({ join: longer, data, addr: '240.0.0.2:9001' }), {
     code: 'CONFIG_INVALID',
-    message: /^join has 4 addresses, and this cluster was founded by 3: leave the list as it was/,
+    message: /^join has 4 addresses, but this cluster was created with 3\. Restore the original list/,
   });
 });
 

@@ -6,12 +6,12 @@
  *   const node = await startNode({ join: ['app-1:9001', 'app-2:9001', 'app-3:9001'], data: './data' });
  *   const db = node.client();
  *
- * The node is `serve` in a process of its own, so the node and the application do not block each other. The node exits with the
+ * The node runs `mini-dynamo serve` in a child process, so the node and the application do not block each other. The node exits with the
  * application, and is restarted if it exits earlier.
  *
- * All instances pass the same `join` list, which replaces the nodes file: its first address is n1, its second n2 and so on. These
- * initial members (founders) may start in any order, since all derive the same cluster configuration from the list. An instance that is
- * not in the list joins them as a new member.
+ * All instances pass the same `join` list, which replaces the nodes file: its first address is n1, its second n2 and so on. These initial
+ * members (founders) may start in any order, since all derive the same cluster configuration from the list. An instance that is not in the
+ * list joins the cluster as a new member.
  */
 
 import { lookup } from 'node:dns/promises';
@@ -43,38 +43,38 @@ import { launchWorker } from './worker-channel.ts';
 import { describeEnd, WorkerSupervisor } from './worker-supervisor.ts';
 
 export interface NodeOptions {
-  /** The addresses of the first instances, `host:port`, in the same order everywhere. The list must never change. */
+  /** The `host:port` addresses of the initial members, in the same order on all instances. The list must never change. */
   readonly join: readonly string[];
   /** The folder for the data of this instance. */
   readonly data: string;
-  /** The address at which others reach this instance; by default this machine's address in `join`. */
+  /** The address at which other nodes reach this instance. Defaults to this machine's address in `join`. */
   readonly addr?: string;
   /** The address to bind, such as `0.0.0.0:9001`; `addr` by default. */
   readonly listen?: string;
-  /** Further fields of `nodes.json`, such as `{ siblings: ['cart/'] }`, the same everywhere. */
+  /** Additional `nodes.json` settings, such as `{ siblings: ['cart/'] }`. They must be the same on all instances. */
   readonly settings?: Readonly<Record<string, unknown>>;
-  /** Gets each line of the node's log, which goes to standard error by default. */
+  /** Called with each line of the node's log. By default, the log goes to standard error. */
   readonly log?: (line: string) => void;
 }
 
-/** The application's own node. */
+/** A running node that is embedded in the application. */
 export interface ApplicationNode extends AsyncDisposable {
-  /** Its address for HTTP: `/ready` there says whether reads and writes succeed. */
+  /** The node's base URL. Its `/ready` endpoint reports whether the node can serve reads and writes. */
   readonly url: string;
-  /** A client that asks this node first, and the others if it doesn't answer. */
+  /** Creates a client that sends requests to this node, and fails over to the other nodes if it does not respond. */
   client(options?: ConnectOptions): Client;
   /** Finishes the requests in flight, closes the store and stops the node's process. */
   stop(): Promise<void>;
 }
 
 const nodesFileName = 'nodes.json';
-/** Longest wait for the node of the application's previous run to exit. A node takes at most 15 s to stop. */
+/** Maximum time to wait for a node left over from the application's previous run to exit. A node takes at most 15 s to stop. */
 const formerWaitMs = 17_000;
 const stopBoundMs = 17_000;
 
 /**
- * Starts the node of this instance. Resolves once it answers; it is ready as soon as enough other nodes are
- * up. Rejects with a `StoreError` that has the node's own reason.
+ * Starts this instance's node, and resolves once it accepts requests. The node becomes ready as soon as enough other nodes are up. If it
+ * fails to start, rejects with a `StoreError` that gives the reason.
  */
 export async function startNode(options: NodeOptions): Promise<ApplicationNode> {
   const { log } = options;
@@ -88,7 +88,7 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
       ? own
       : checked('listen', options.listen, parseListenAddress(options.listen));
   const dataDirectory = resolve(options.data);
-  // If the application was killed, its node exits a moment later.
+  // If the previous run of the application was killed, its node exits a moment later. Wait for it to exit.
   await waitUntil(async () => (await runningProcess(dataDirectory)) === undefined, { boundMs: formerWaitMs });
   const settings = await writeNodesFile(dataDirectory, founders, options.settings ?? {});
   const commandLine = [
@@ -166,7 +166,8 @@ async function placeInCluster(
 }
 
 /**
- * Writes the nodes file of the founders. Throws `CONFIG_INVALID` if it is invalid, or if the number of founders has changed.
+ * Writes a nodes file that lists the founders. Throws `CONFIG_INVALID` if the file would be invalid, or if the number of founders has
+ * changed.
  */
 async function writeNodesFile(
   dataDirectory: string,
@@ -179,8 +180,8 @@ async function writeNodesFile(
     const { nodes } = await readNodesFile(path);
     if (nodes.length !== founders.length) {
       throw invalid(
-        `join has ${founders.length} addresses, and this cluster was founded by ${nodes.length}: leave the list as it ` +
-          'was. An instance that is not in the list joins automatically',
+        `join has ${founders.length} addresses, but this cluster was created with ${nodes.length}. Restore the original ` +
+          'list: an instance that is not in the list joins automatically',
       );
     }
   }
@@ -196,13 +197,13 @@ function idOfFounder(index: number): string {
   return `n${index + 1}`;
 }
 
-/** The founder on this machine. Throws `CONFIG_INVALID` unless there is exactly one. */
+/** Returns the founder address that belongs to this machine. Throws `CONFIG_INVALID` unless there is exactly one. */
 async function ownAmong(founders: readonly Address[]): Promise<Address> {
   const here = new Set(
     Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((each) => each.address)),
   );
   const isHere = async ({ host }: Address): Promise<boolean> => {
-    // The name of a pod may fail to resolve until the pod is ready.
+    // Compare with the host name first, because the DNS name of a Kubernetes pod may not resolve until the pod is ready.
     if (host.split('.')[0] === hostname().toLowerCase()) return true;
     const found = await lookup(host, { all: true }).catch(() => []);
     return found.some(({ address }) => here.has(address));

@@ -57,13 +57,13 @@ test('changed users apply at the next check, and an invalid file keeps the previ
   assert.deepEqual(
     logged.map((line) => line.replaceAll(folder, '').replace(/; Add a user.*/, '')),
     [
-      'info users.reloaded the users are alice from now on',
-      'error users.not-reloaded the users stay as they were: /nodes.json is not JSON: Unexpected end of JSON input',
-      'error users.not-reloaded the users stay as they were: /nodes.json: users.bob.admin is "yes", but must be true or false: whether the user may do everything',
-      'error users.not-reloaded the users stay as they were: /nodes.json no longer has users; a restart would turn authentication off',
-      'error users.not-reloaded the users stay as they were: /users.json cannot be read: it does not exist (ENOENT)',
-      'info users.reloaded the users are bob from now on',
-      'info users.reloaded the users are alice, bob from now on',
+      'info users.reloaded reloaded the users: alice',
+      'error users.not-reloaded reload failed, keeping the current users: /nodes.json is not JSON: Unexpected end of JSON input',
+      'error users.not-reloaded reload failed, keeping the current users: /nodes.json: users.bob.admin is "yes", but must be true or false: whether the user may do everything',
+      'error users.not-reloaded reload failed, keeping the current users: /nodes.json no longer has users; a restart would turn authentication off',
+      'error users.not-reloaded reload failed, keeping the current users: /users.json cannot be read: it does not exist (ENOENT)',
+      'info users.reloaded reloaded the users: bob',
+      'info users.reloaded reloaded the users: alice, bob',
     ],
   );
 });

@@ -1,8 +1,8 @@
 /**
- * Reloads the users when their file changes while a node runs.
+ * Reloads the users of a running node when the nodes file or the users file changes.
  *
- * The node checks the files every few seconds. It keeps the last good users if a file is broken or gone, or if a nodes file has
- * lost its users. So a mistake can't open the store to all clients; only a restart can.
+ * The node checks both files every few seconds. It keeps the last valid users if a file is invalid or missing, or if the nodes file no
+ * longer defines users. So a mistake in a file cannot turn authentication off without a restart.
  */
 
 import { errorMessageOf } from '../core/errors.ts';
@@ -26,11 +26,11 @@ export interface UsersWatchOptions {
 export class UsersWatch {
   readonly #options: UsersWatchOptions;
   readonly #task: BackgroundTask;
-  /** The file that has the users, if it is known. */
+  /** The file that defines the users. Until it is known, this is the nodes file. */
   #path: string;
-  /** Identifies the versions of the files that were read; empty if they have to be read again. */
+  /** A fingerprint of the files when they were last read, used to detect changes. An empty string forces a reload. */
   #stamp = '';
-  /** Why the files were not used; empty if they were. */
+  /** The error from the last reload; empty if it succeeded. */
   #problem = '';
 
   constructor(options: UsersWatchOptions) {
@@ -51,7 +51,7 @@ export class UsersWatch {
     return this.#task.stop();
   }
 
-  /** Reads the users now, changed or not, and reports a problem again. Never rejects. */
+  /** Reloads the users even if the files are unchanged, and logs any error even if it was logged before. Never rejects. */
   async reload(): Promise<void> {
     this.#stamp = '';
     this.#problem = '';
@@ -90,12 +90,16 @@ export class UsersWatch {
     if (JSON.stringify(users.entries) === JSON.stringify(access.users?.entries)) return;
     access.users = new Users(users.entries);
     const names = users.entries.map(({ name }) => name).join(', ');
-    observer.log('info', 'users.reloaded', `the users are ${names} from now on`);
+    observer.log('info', 'users.reloaded', `reloaded the users: ${names}`);
   }
 
   #complain(problem: string): void {
     if (problem === this.#problem) return;
     this.#problem = problem;
-    this.#options.observer.log('error', 'users.not-reloaded', `the users stay as they were: ${problem}`);
+    this.#options.observer.log(
+      'error',
+      'users.not-reloaded',
+      `reload failed, keeping the current users: ${problem}`,
+    );
   }
 }

@@ -1,10 +1,10 @@
 /**
- * The channel between a node's main process and its workers: a worker reports that it serves or why it can't, and the
- * main process asks it to stop. An application that embeds a node (`start-node.ts`) is such a main process too.
+ * The IPC channel between a node's main process and its workers. A worker reports that it is serving, or why it failed to start. The main
+ * process asks the worker to stop or reload. An application that embeds a node (`start-node.ts`) also acts as a main process.
  *
- * The channel closes when the main process is gone, even if killed, and the worker then exits too, so that no worker outlives its
- * node. A second request to stop changes nothing: terminals and service managers signal all processes of a group, and the main
- * process asks as well.
+ * The channel closes when the main process exits or is killed. The worker then exits too, so that no worker is orphaned. Repeated stop
+ * requests are ignored, because a worker often gets two: terminals and service managers signal the whole process group, and the main
+ * process also sends a request.
  */
 
 import { fork } from 'node:child_process';
@@ -17,20 +17,20 @@ import type { WorkerEvents, WorkerProcess } from './worker-supervisor.ts';
 
 /** Asks a worker to stop cleanly. */
 const stopRequest = { kind: 'stop' } as const;
-/** Sent as a message, because SIGHUP would kill a worker that is still loading. */
+/**
+ * Asks a worker to reload. It is a message rather than SIGHUP, because the signal would kill a worker that has not yet installed its
+ * handler.
+ */
 const reloadRequest = { kind: 'reload' } as const;
 const servingMessage = { kind: 'serving' } as const;
 const failedKind = 'failed';
 
 export interface LaunchOptions {
-  /** Further variables of the worker's environment. */
+  /** Additional environment variables for the worker. */
   readonly env?: NodeJS.ProcessEnv;
-  /** Signals that a terminal sends to this process don't reach the worker. */
+  /** If true, the worker gets its own process group, so terminal signals such as Ctrl-C do not reach it. */
   readonly detached?: boolean;
-  /**
-   * Gets each line of the worker's standard error. By default the worker shares the standard error of this
-   * process.
-   */
+  /** Called with each line of the worker's standard error. By default, the worker inherits the standard error of this process. */
   readonly onLine?: ((line: string) => void) | undefined;
   /** The file descriptor for the worker's standard error, if there is no `onLine`. */
   readonly log?: number;
@@ -65,7 +65,7 @@ export function launchWorker(
   };
   child.on('exit', end);
   child.on('error', () => {
-    // A message that could not be sent raises this event too. Only a process without a pid fails without `exit`.
+    // A failed send also raises this event. Only a failed spawn, which leaves the child without a pid, is not followed by `exit`.
     if (child.pid === undefined) end(null, null);
   });
   return {
@@ -77,20 +77,20 @@ export function launchWorker(
 }
 
 export interface WorkerChannel {
-  /** Reports that this worker takes requests. */
+  /** Reports that this worker is accepting requests. */
   serving(): void;
 }
 
-/** Opens the worker's side of the channel. Throws `UsageFailure` if no main process has started this one. */
+/** Opens the worker's side of the channel. Throws `UsageFailure` if this process was not started by a main process. */
 export function openWorkerChannel(events: {
   readonly onStop: () => void;
   readonly onReload: () => void;
-  /** The main process is gone. */
+  /** Called when the main process has exited. */
   readonly onOrphaned: () => void;
 }): WorkerChannel {
   const send = process.send?.bind(process);
   if (send === undefined) {
-    throw new UsageFailure('--worker is for the process that starts the workers: give --workers instead.');
+    throw new UsageFailure('--worker is for internal use. To set the number of workers, use --workers.');
   }
   process.on('message', (message) => {
     if (kindOf(message) === stopRequest.kind) events.onStop();
@@ -98,15 +98,15 @@ export function openWorkerChannel(events: {
   });
   process.on('disconnect', events.onOrphaned);
   if (!process.connected) events.onOrphaned();
-  // An open channel would keep a worker alive that fails to start.
+  // Unreference the channel, or it would keep the worker alive after a failed start.
   process.channel?.unref();
   return {
-    // If the main process is gone, `disconnect` reports it.
+    // Ignore send errors. If the main process has exited, the `disconnect` event reports that.
     serving: () => void send(servingMessage, undefined, undefined, () => undefined),
   };
 }
 
-/** Tells the main process why this worker can't start. Resolves once the message is on its way. */
+/** Reports to the main process why this worker cannot start. Resolves once the message has been sent. */
 export function tellFailure(reason: string): Promise<void> {
   return new Promise((resolve) => {
     if (process.send === undefined || !process.connected) return resolve();

@@ -1,13 +1,13 @@
 /**
- * The data folders of a node's workers. The first uses the node's data directory, like a node without
- * workers; each further one has a folder inside it.
+ * The data folders of a node's workers. The first worker uses the node's data directory, as a single-process node does. Each additional
+ * worker has a subfolder.
  *
  *   <data-dir>/               worker 1
  *   <data-dir>/worker-2/      worker 2
  *   <data-dir>/workers.pid    the pid of the main process (`pid-file.ts`)
  *
- * The folders therefore show the previous number of workers. If the worker count is lowered and a surplus folder has data, the node refuses
- * to start, since those records would never be read.
+ * The folders therefore show how many workers the node had when it last ran. If the worker count is lowered and a surplus folder has data,
+ * the node refuses to start, since those records would never be read.
  */
 
 import { mkdir } from 'node:fs/promises';
@@ -25,8 +25,8 @@ export interface WorkerFolders {
   readonly dataDirectory: string;
   readonly workers: number;
   /**
-   * Whether each key has copies on several members. Without copies, a new worker would answer "not found" for
-   * its keys until they have moved to it.
+   * Whether each key has more than one replica. If not, a new worker would reply "not found" for its keys until they have been transferred
+   * to it.
    */
   readonly hasCopies: boolean;
 }

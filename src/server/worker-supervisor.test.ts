@@ -128,8 +128,8 @@ test('a worker that exits with any code is restarted, and the exit is logged as 
   stage.clock.advance(2 * programLimits.workerRestartMsMin);
   assert.equal(stage.process(3).worker, 2);
   assert.deepEqual(stage.errors, [
-    'worker 2 was killed by SIGKILL; it is started again in 100 ms',
-    'worker 2 exited with code 0; it is started again in 200 ms',
+    'worker 2 was killed by SIGKILL; restarting it in 100 ms',
+    'worker 2 exited with code 0; restarting it in 200 ms',
   ]);
   assert.deepEqual(stage.process(0).asked, [], 'the other one is left alone');
 });

@@ -1,10 +1,10 @@
 /**
- * Keeps the workers of a node running: starts them together, restarts each worker that exits, stops them together.
+ * Supervises the workers of a node: starts them together, restarts any worker that exits, and stops them together.
  *
- * If a worker exits before it ever served, the configuration or the machine is at fault and another start would fail too, so all
- * workers are stopped. A worker that exits later is restarted, however often, with exponential backoff. The other workers serve
- * meanwhile, and each exit is logged as an error. A worker that has left the cluster stays down, and the node exits with its last
- * worker.
+ * If a worker exits before it has ever served requests, the configuration or the machine is at fault. A restart would fail too, so all
+ * workers are stopped. A worker that exits later is always restarted, with exponential backoff. The other workers keep serving meanwhile,
+ * and each exit is logged as an error. A worker that has left the cluster is not restarted, and the node exits when its last worker has
+ * left.
  */
 
 import { exitCodes } from '../program/command-failure.ts';
@@ -13,26 +13,25 @@ import { createDeferred } from '../core/open-promise.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
 
-/** A started process. Its `WorkerEvents` are notified when it serves or exits. */
+/** A handle to a worker process. The process reports its status through `WorkerEvents`. */
 export interface WorkerProcess {
   readonly pid: number;
   /** Asks the worker to stop cleanly. */
   stop(): void;
   /** Asks the worker to reload, as on SIGHUP. */
   reload(): void;
-  /** Kills the worker. */
   kill(): void;
 }
 
 export interface WorkerEvents {
-  /** The worker takes requests. */
+  /** Called when the worker starts accepting requests. */
   onServing(): void;
-  /** The worker is gone. Called once, as the last event. */
+  /** Called once, when the worker has exited. No events follow. */
   onEnd(end: WorkerEnd): void;
 }
 
 export interface WorkerEnd {
-  /** Null when a signal killed the worker. */
+  /** The exit code; null if the worker was killed by a signal. */
   readonly code: number | null;
   readonly signal: string | null;
   /** Why the worker could not start, as reported by the worker. */
@@ -46,7 +45,7 @@ export interface WorkerSupervisorOptions {
   readonly observer: Observer;
 }
 
-/** The outcome of the start. `failed` names the worker that exited before it served; all other workers have exited too. */
+/** The outcome of starting the workers. `failed` names the worker that exited during startup; by then all other workers have exited too. */
 export type WorkersStart =
   | { readonly kind: 'serving' }
   | { readonly kind: 'stopped' }
@@ -91,18 +90,18 @@ export class WorkerSupervisor {
     return this.#slots.flatMap(({ process }) => process?.pid ?? []);
   }
 
-  /** Resolves once all workers have exited for good, with the exit status of each. */
+  /** Resolves with the exit status of each worker, once all have exited and none will be restarted. */
   get ended(): Promise<readonly WorkerEnd[]> {
     return this.#allExited.promise;
   }
 
-  /** Starts all workers. Resolves once all serve, or once all have exited because one failed. */
+  /** Starts all workers. Resolves once all are serving, or once all have exited because one failed to start. */
   start(): Promise<WorkersStart> {
     for (const slot of this.#slots) this.#launch(slot);
     return this.#started.promise;
   }
 
-  /** Asks all workers to stop and restarts none. Resolves to the exit status of each. */
+  /** Asks all workers to stop, and disables restarts. Resolves to the exit status of each worker. */
   stop(): Promise<readonly WorkerEnd[]> {
     if (!this.#isStopping) {
       this.#isStopping = true;
@@ -120,7 +119,7 @@ export class WorkerSupervisor {
     for (const { process } of this.#slots) process?.reload();
   }
 
-  /** Kills all workers and restarts none. */
+  /** Kills all workers and disables restarts. */
   kill(): void {
     void this.stop();
     for (const { process } of this.#slots) process?.kill();
@@ -137,7 +136,7 @@ export class WorkerSupervisor {
 
   #onServing(slot: Slot): void {
     const { observer } = this.#options;
-    if (slot.hasServed) observer.log('info', 'worker.restarted', `worker ${slot.worker} serves again`);
+    if (slot.hasServed) observer.log('info', 'worker.restarted', `worker ${slot.worker} is serving again`);
     slot.hasServed = true;
     this.#tellIfServing();
   }
@@ -173,7 +172,7 @@ export class WorkerSupervisor {
     observer.log(
       'error',
       'worker.ended',
-      `worker ${slot.worker} ${describeEnd(end)}; it is started again in ${pauseMs} ms`,
+      `worker ${slot.worker} ${describeEnd(end)}; restarting it in ${pauseMs} ms`,
     );
     slot.cancelRestart = clock.startTimer(pauseMs, () => this.#launch(slot));
   }
@@ -187,15 +186,15 @@ export class WorkerSupervisor {
   }
 }
 
-/** Describes how a process exited, to follow its name in a message. */
+/** Describes how a process exited, such as "exited with code 1". */
 export function describeEnd({ code, signal }: WorkerEnd): string {
   if (signal !== null) return `was killed by ${signal}`;
   return code === null ? 'could not be spawned' : `exited with code ${code}`;
 }
 
 /**
- * The pause before a worker is started again. The pause doubles with each consecutive run that was shorter than `workerStableMs`,
- * up to a limit; the first pause is too short to notice.
+ * The delay before a worker is restarted. It starts very short, and doubles, up to a limit, with each consecutive run that lasted less than
+ * `workerStableMs`.
  */
 export function restartPauseMs(failures: number): number {
   const { workerRestartMsMin, workerRestartMsMax } = programLimits;

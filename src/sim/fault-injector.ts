@@ -1,8 +1,8 @@
 /**
- * Injects the faults of a plan while clients work, and undoes all of them at the end.
+ * Injects the faults of a plan while simulated clients are running, and clears all faults at the end.
  *
- * Each enabled kind of fault has a loop that injects it repeatedly and undoes it after a while. `stop` ends the loops and undoes the
- * remaining faults. "Frail" nodes are those whose disks may lose even fsynced data.
+ * Each enabled kind of fault has a loop that repeatedly injects the fault and clears it after a while. `stop` ends the loops and clears the
+ * remaining faults. "Frail" nodes are the designated nodes whose disks may lose even fsynced data.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -17,7 +17,10 @@ import type { World } from './kernel/simulation.ts';
 import type { FaultKind } from './plans/fault-kinds.ts';
 import type { SwarmPlan } from './plans/swarm-plan.ts';
 
-/** An armed crash (scheduled to strike in the middle of the node's work) happens within this number of disk operations and sends. */
+/**
+ * Maximum number of disk operations and sends before an armed crash fires. An armed crash is scheduled by operation count, so that it
+ * interrupts the node in the middle of its work.
+ */
 const armedOperationsMax = 40;
 /** How often the injector checks which nodes must be started again. */
 const restartPollMicros = 20_000;
@@ -27,16 +30,16 @@ const slowLinkMicrosMax = 800_000;
 const slowOwnerMicrosMax = 300_000;
 export const pauseMicrosMax = 3_000_000;
 const readErrorMicrosMax = 4_000_000;
-/** The maximum time by which a disk is rolled back. */
+/** The maximum age of the snapshot to which a disk is rolled back. */
 const oldDiskMicrosMax = 6_000_000;
-/** A stepped clock is off by at least an hour, and at most by `clockStepMsMax`. */
+/** A clock step fault puts a clock off by between `clockStepMsMin` (an hour) and `clockStepMsMax`. */
 const clockStepMsMin = 3_600_000;
 export const clockStepMsMax = 3 * clockStepMsMin;
 const clockStepMicrosMax = 6_000_000;
 export const clockLagMsMax = 3_000;
-/** Within this time members have exchanged their clock readings, unless their links fail. */
+/** The time that members need to exchange clock readings over healthy links. */
 const clockHeardMicros = 2_000_000;
-/** A rolling restart continues with the next node if one has not come back within this time. */
+/** How long a rolling restart waits for a node to stop or to come back up before it moves on. */
 const rollingWithinMicros = 5_000_000;
 
 export class FaultInjector {
@@ -47,12 +50,12 @@ export class FaultInjector {
   #stopped = false;
   #injected = 0;
   #isRolling = false;
-  /** Clocks that are off, including repaired clocks that other nodes may still believe to be wrong. */
+  /** The number of stepped clocks, including corrected clocks that other nodes may still believe to be wrong. */
   #wrongClocks = 0;
   #hasLagged = false;
   readonly #endReadErrors = new Map<NodeId, () => void>();
 
-  /** `stream` names the random stream, so that a second cluster gets other faults. */
+  /** `stream` is the label of the random number stream. Give a second cluster a different label, so that it gets different faults. */
   constructor(options: {
     readonly world: World;
     readonly cluster: SimCluster;
@@ -65,7 +68,7 @@ export class FaultInjector {
     this.#random = options.world.random.fork(options.stream ?? 'faults');
   }
 
-  /** Faults injected so far. */
+  /** The number of faults injected so far. */
   get injected(): number {
     return this.#injected;
   }
@@ -76,7 +79,7 @@ export class FaultInjector {
       powerLosses: () => this.#crashOne(this.#powerLoss()),
       powerLossesOfAll: () => this.#crashAll(),
       armedCrashes: () => this.#arm(),
-      // Torn writes are a part of power losses.
+      // Torn writes have no loop of their own, because they are injected as part of power losses.
       tornWrites: undefined,
       partitions: () => void this.#partition(),
       oneWayPartitions: () => void this.#blockOneWay(),
@@ -103,15 +106,17 @@ export class FaultInjector {
     for (const [kind, act] of Object.entries(actions) as [FaultKind, (() => void) | undefined][]) {
       if (act !== undefined && faults[kind]) void this.#loop(kind, act);
     }
-    // Only fsyncs of the log falsely report success. A node with a corrupt state file would refuse to start, leaving nothing to check.
+    // Only fsyncs of the log falsely report success. If the state file were affected too, the node would refuse to start, and the run would
+    // test nothing.
     if (faults.lyingSyncs) for (const node of this.#frailNodes()) node.disk.lyingFolder = 'log/';
     void this.#restartLoop();
     void this.#upgradeLockedOut();
   }
 
   /**
-   * A new cluster raises its compatibility level (the feature version that all members must support) without waiting for an initial member
-   * that has not responded yet. If that member runs an earlier release, it is locked out, so the simulated operator upgrades it.
+   * Upgrades nodes that are locked out of the cluster, as an operator would. A new cluster raises its compatibility level (the feature
+   * version that all members must support) without waiting for an initial member that has not responded yet. If that member runs an earlier
+   * release, it cannot connect until it is upgraded.
    */
   async #upgradeLockedOut(): Promise<void> {
     const cluster = this.#cluster;
@@ -153,7 +158,7 @@ export class FaultInjector {
     }
   }
 
-  /** Starts nodes that are down, some at once and some later. */
+  /** Restarts each node that is down after a random delay. */
   async #restartLoop(): Promise<void> {
     const due = new Map<SimNode, number>();
     while (!this.#stopped) {
@@ -201,7 +206,7 @@ export class FaultInjector {
     });
   }
 
-  /** Restarts one node after the other. Each is up again before the next one stops. */
+  /** Performs a rolling restart: waits for each node to come back up before stopping the next. */
   async #restartAll(): Promise<void> {
     if (this.#isRolling) return;
     this.#isRolling = true;
@@ -226,8 +231,8 @@ export class FaultInjector {
   async #stepClock(): Promise<void> {
     const node = this.#someNode();
     const { nodes } = this.#cluster;
-    // If most clocks are wrong, nodes can't tell which are right. With fewer than three nodes, one wrong
-    // clock is already half.
+    // Keep the wrong clocks in the minority, or nodes cannot tell which clocks are right. Clusters of one or two nodes are exempt, since
+    // any wrong clock would break that rule.
     if (nodes.length > 2 && 2 * (this.#wrongClocks + 1) >= nodes.length) return;
     this.#wrongClocks += 1;
     const byMs = this.#random.between(clockStepMsMin, clockStepMsMax);
@@ -299,7 +304,7 @@ export class FaultInjector {
     const slow = this.#someNode().id;
     const delayMicrosMax = this.#random.between(10_000, slowOwnerMicrosMax);
     const conditions = { ...network.conditions, delayMicrosMin: delayMicrosMax >>> 1, delayMicrosMax };
-    this.#world.note(`all messages of ${slow} take up to ${delayMicrosMax / 1000} ms`);
+    this.#world.note(`messages to and from ${slow} take up to ${delayMicrosMax / 1000} ms`);
     for (const { id } of nodes) this.#setBothLinks(slow, id, conditions);
     await this.#world.sleep(this.#random.skewed(0, partitionMicrosMax));
     for (const { id } of nodes) this.#setBothLinks(slow, id, undefined);
@@ -327,7 +332,7 @@ export class FaultInjector {
     scope.resume();
   }
 
-  /** Makes the next writes fail, in part or whole, or the next fsync. */
+  /** Makes either the next fsync or the next few writes of a node's log fail. A failed write may be partial. */
   #failDisk(): void {
     const { disk } = this.#someNode();
     const kind = this.#random.below(3);
@@ -344,15 +349,15 @@ export class FaultInjector {
   }
 
   /**
-   * Makes the next reads of the log fail, or all reads for a while. A segment that cannot be read at startup is lost. So lasting failures
-   * hit only nodes that are allowed to lose data (frail nodes), or nodes that have finished starting.
+   * Makes the next few reads of a node's log fail, or all reads for a while. A segment that cannot be read at startup is lost. So
+   * persistent failures affect only nodes that are allowed to lose data (frail nodes), or nodes that have finished starting.
    */
   async #failReads(): Promise<void> {
     const node = this.#someNode();
     const { disk, id } = node;
     const reads = { operation: 'read', pathIncludes: 'log/' } as const;
     if (this.#random.below(2) === 0) {
-      // Cancel the failures planned earlier, since startup tolerates only a few read errors.
+      // Cancel any read failures that are still pending, since startup tolerates only a few read errors.
       this.#endReadErrors.get(id)?.();
       this.#endReadErrors.set(id, disk.failNext({ ...reads, times: this.#random.between(1, 3) }));
       return;
@@ -365,7 +370,7 @@ export class FaultInjector {
     end();
   }
 
-  /** Flips a bit in a durable byte. */
+  /** Simulates bit rot: flips one bit in a log or snapshot file of a frail node. */
   #rot(): void {
     const { disk, id } = this.#random.pick(this.#frailNodes());
     const paths = disk.paths().filter((path) => /^(?:log|snapshot)\/\d/.test(path));

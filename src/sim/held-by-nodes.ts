@@ -24,8 +24,9 @@ export function ownersOf(cluster: SimCluster, key: string): readonly NodeId[] {
 }
 
 /**
- * The copy of each key on each replica's disk. A corrupt copy counts as missing. If another replica has an intact copy, it should have
- * repaired the corrupt copy, so the difference is reported. Without an intact copy, the version was never acknowledged and is lost.
+ * Reads each key from the disk of each of its replicas. A corrupt copy is returned as missing. If another replica has an intact copy, the
+ * checker reports the difference, because repair should have fixed it. If no replica has an intact copy, the version was never
+ * acknowledged, so its loss is allowed.
  */
 export async function copiesOf(cluster: SimCluster, keys: readonly string[]): Promise<CopiesOfKey[]> {
   return await Promise.all(
@@ -39,13 +40,13 @@ export async function copiesOf(cluster: SimCluster, keys: readonly string[]): Pr
   );
 }
 
-/** Reads each key from the given nodes, and ignores the results. This finds copies that can't be read. */
+/** Reads each key from the given nodes, so that they detect any corrupt copies. The results are ignored. */
 export async function readKeys(nodes: readonly SimNode[], keys: readonly string[]): Promise<void> {
   const reads = nodes.flatMap(({ api }) => keys.map((key) => api?.local.get(encoder.encode(key))));
   await Promise.allSettled(reads.map(async (read) => await read));
 }
 
-/** Reads all data of some nodes, as a scrub does, but without pauses. */
+/** Scrubs all data on the given nodes, without throttling. */
 export async function scrubAll(nodes: readonly SimNode[]): Promise<void> {
   await Promise.allSettled(nodes.map(async ({ store }) => await store?.scrub({ bytesPerSecond: 1e9 })));
 }
@@ -74,7 +75,7 @@ export function sumsOf(cluster: SimCluster, partitions: number): SumsOfPartition
   }));
 }
 
-/** The keys of the records that each node stores, without hints. */
+/** The keys that each node stores, excluding hints. */
 export async function keysHeld(cluster: SimCluster): Promise<KeysOfNode[]> {
   return await Promise.all(
     cluster.nodes.map(async ({ id, api }) => {
@@ -99,7 +100,7 @@ export async function misplacedIn(
   ];
 }
 
-/** Every version and hint in the index of a node, in the order of the index. */
+/** Lists every version in a node's index, in index order, followed by the hint totals for each target node. */
 export async function indexOf({ store, id }: SimNode): Promise<IndexOfNode> {
   const lines: string[] = [];
   if (store === undefined) return { node: id, lines };

@@ -37,7 +37,7 @@ export class LoadWatch {
     return [...this.#greatest.values()];
   }
 
-  /** Watches until `stop`. */
+  /** Takes samples until `stop` is called. */
   async run(): Promise<void> {
     while (!this.#stopped) {
       for (const sample of this.look()) this.#keep(sample);

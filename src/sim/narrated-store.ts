@@ -1,6 +1,6 @@
 /**
- * A wrapper around a store that reports merges, hints and reads: to the narrator for the key that it follows, and to the trace for all
- * keys.
+ * Wraps a store to report its merges, hints and reads. The narrator, which writes a readable history of one key, gets the events for that
+ * key. The trace log gets the events for all keys.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -76,8 +76,8 @@ export function narratedStore(node: NodeId, store: Store, { narrator, traceLog }
 }
 
 /**
- * Reports a result, but returns the store's own promise. So a narrator adds no microtasks to the caller's path, and does not change the
- * run.
+ * Passes a result to `tell`, and returns the original promise rather than a chained one. So reporting adds no microtasks to the caller's
+ * path, and does not change the order of events in the run.
  */
 function told<Result extends MaybePromise<unknown>>(
   result: Result,

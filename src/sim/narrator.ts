@@ -15,9 +15,9 @@ import { decodeMessage } from '../protocol/message-codec.ts';
 import type { Message, Reply, Request } from '../protocol/messages.ts';
 import type { Scheduler } from './kernel/scheduler.ts';
 
-/** Beyond this length the oldest lines are dropped, because the violation is at the end. */
+/** Maximum number of lines to keep. The oldest lines are dropped first, because the failure being investigated is at the end. */
 const linesMax = 400;
-/** Maximum number of consecutive reports of the same log event of a node. */
+/** Maximum number of consecutive lines for the same log event from the same node. */
 const repeatsMax = 2;
 
 export class Narrator {
@@ -52,13 +52,13 @@ export class Narrator {
     if (this.#lines.length > linesMax) this.#lines.shift();
   }
 
-  /** Reports a line from a node's log, and abbreviates repetitions. */
+  /** Adds a line from a node's log, and collapses repeated events. */
   tellLog(node: NodeId, event: string, message: string): void {
     const source = `${node} says ${event}`;
     this.#repeats = source === this.#lastSource ? this.#repeats + 1 : 0;
     this.#lastSource = source;
     if (this.#repeats < repeatsMax) this.tell(`${source}: ${message}`);
-    else if (this.#repeats === repeatsMax) this.tell(`${source}, and so on`);
+    else if (this.#repeats === repeatsMax) this.tell(`${source} (further repeats omitted)`);
   }
 
   tellFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
@@ -77,7 +77,7 @@ export class Narrator {
     return text;
   }
 
-  /** Undefined if the request does not name the key. */
+  /** Describes a request, or returns undefined if it does not involve the key. */
   #describeRequest(request: Request): string | undefined {
     switch (request.kind) {
       case 'get':
@@ -130,7 +130,7 @@ export class Narrator {
   }
 }
 
-/** A version in one line. */
+/** Formats a version as its id, with a prefix if it is a tombstone. */
 export function describeVersion(digest: VersionDigest): string {
   return `${digest.tombstone ? 'tombstone ' : ''}${formatDot(digest.dot)}`;
 }

@@ -10,20 +10,20 @@ import type { SimClock } from './kernel/sim-clock.ts';
 import type { SimDisk } from './disk/sim-disk.ts';
 
 export interface NodeLoad {
-  /** Client requests and peer RPCs in flight. */
+  /** The number of client requests in flight. `calls` is the number of peer RPCs in flight. */
   readonly requests: number;
   readonly calls: number;
   readonly timers: number;
   readonly openFiles: number;
-  /** Events that wait for a paused process. */
+  /** The number of events that are queued because the process is paused. */
   readonly waiting: number;
   readonly hintBytes: number;
-  /** Bytes that wait to be written to the log. */
+  /** The number of bytes queued for writing to the log. */
   readonly logBytes: number;
   readonly segments: number;
 }
 
-/** Undefined unless the node serves. */
+/** Returns the current load of a node, or undefined if the node is not serving. */
 export function loadOf(
   life: {
     readonly node: DynamoNode | undefined;

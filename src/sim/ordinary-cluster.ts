@@ -1,4 +1,4 @@
-/** A cluster of nodes with log stores. By default N = 3, R = W = 2, and other settings are ordinary. */
+/** Builds a simulated cluster with typical settings: log-structured stores and, by default, N = 3 and R = W = 2. */
 
 import { defaultTiming, partitionsFor } from '../core/config.ts';
 import { crc32 } from '../core/crc32.ts';
@@ -9,14 +9,14 @@ import type { SimNetwork } from './network/sim-network.ts';
 import { memberNamed } from './plans/planned-cluster.ts';
 import { SimCluster, type SharedConfig } from './sim-cluster.ts';
 
-/** Creates the nodes `n1`, `n2`, …, or nodes with these names, without starting them. */
+/** Creates the nodes without starting them. They are named `n1`, `n2`, …, unless `names` is given. */
 export function ordinaryCluster(
   world: World,
   options: {
-    /** 3 by default. */
+    /** The number of nodes; 3 by default. */
     readonly nodes?: number;
     readonly names?: readonly string[];
-    /** The network of another cluster, for clusters that become regions of each other. */
+    /** Another cluster's network to share, so that the two clusters can be linked as regions. */
     readonly network?: SimNetwork;
     readonly config?: Partial<SharedConfig>;
     readonly store?: Partial<LogStoreOptions>;
@@ -42,7 +42,7 @@ export function ordinaryCluster(
         checksum: crc32,
         partitions,
         durability: { mode: 'always' },
-        // By default each start writes mebibytes of zeros, to preallocate space for the log.
+        // Use small sizes, because with the defaults each start writes mebibytes of zeros to preallocate the log.
         segmentBytesMax: 2 ** 20,
         preallocatedBytes: 2 ** 16,
         valueBytesMax,

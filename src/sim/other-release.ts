@@ -1,7 +1,7 @@
 /**
- * An earlier release, which some nodes run until their cluster is upgraded, so that mixed-version clusters are tested under all faults.
- * Tests load the real code of that release from the history of the repository (`test/support/releases/`). Otherwise the current code stands
- * in for it.
+ * Describes an earlier release, which some simulated nodes run until their cluster is upgraded. This tests mixed-version clusters under all
+ * faults. Tests load the real code of that release from the Git history (`test/support/releases/`). Outside those tests, the current code
+ * stands in for the earlier release.
  */
 
 import { firstLevel, latestLevel } from '../core/ring/cluster-level.ts';
@@ -20,17 +20,20 @@ export interface OtherRelease {
   readonly serveCaches: typeof serveCaches;
 }
 
-/** The compatibility levels of the releases that are guaranteed to work with this release: the last two. */
+/** The compatibility levels of the two previous releases, which are guaranteed to interoperate with this release. */
 export const supportedEarlierLevels: readonly number[] = [latestLevel - 2, latestLevel - 1];
 
-/** The levels from which a simulated upgrade may start. Nodes still support the first level, so it is included too, with less weight. */
+/**
+ * The levels from which a simulated upgrade may start, picked at random. `firstLevel` is included because nodes still support it. The other
+ * levels are listed twice, so that they are picked more often.
+ */
 export const drawnEarlierLevels: readonly number[] = [
   firstLevel,
   ...supportedEarlierLevels,
   ...supportedEarlierLevels,
 ];
 
-/** The current code, announcing that it supports compatibility levels only up to `level`. */
+/** Emulates an earlier release: runs the current code, but advertises compatibility levels only up to `level`. */
 export function presentProgramAt(level: number): OtherRelease {
   return { level, NodeProcess, openLogStore, StoreCaches, serveCaches };
 }

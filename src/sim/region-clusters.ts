@@ -1,4 +1,4 @@
-/** Several clusters in one simulation, which become regions of one another. */
+/** Links several simulated clusters as the regions of one multi-region deployment. */
 
 import type { NodeId } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
@@ -6,7 +6,7 @@ import { healthyLink, type LinkConditions } from './network/link-conditions.ts';
 import type { SimNetwork } from './network/sim-network.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
-/** Makes the links between two groups of nodes slow: a message takes from `fromMs` to `toMs`. */
+/** Adds latency to the links between two groups of nodes. Each message takes between `fromMs` and `toMs` milliseconds. */
 export function farApart(
   network: SimNetwork,
   one: readonly NodeId[],
@@ -26,7 +26,10 @@ export function farApart(
   }
 }
 
-/** Joins two clusters as regions, as `mini-dynamo regions add` does: `follower` must be empty, and follows `home`. */
+/**
+ * Links two clusters as regions, as `mini-dynamo regions add` does. `home` becomes the home region of the keys. `follower` must be empty,
+ * and replicates from `home`.
+ */
 export async function meet(
   home: SimCluster,
   follower: SimCluster,
@@ -35,7 +38,8 @@ export async function meet(
   const [there, here] = [home, follower].map(
     (cluster) => cluster.nodes.find(({ api }) => api !== undefined)?.api?.members.regions,
   );
-  if (there === undefined || here === undefined) throw new StoreError('INTERNAL', 'no node serves');
+  if (there === undefined || here === undefined)
+    throw new StoreError('INTERNAL', 'each cluster must have a serving node');
   const [ofHome, ofFollower] = [
     { name: one, ...there.offer() },
     { name: other, ...here.offer() },

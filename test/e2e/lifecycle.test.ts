@@ -275,6 +275,6 @@ test('up shows the log of a node that does not start', async () => {
   await writeFile(join(cluster.dataDirectory('n3'), 'node-state.json'), 'torn');
   const { code, stderr } = await onCluster('up');
   assert.equal(code, 1);
-  assert.match(stderr, /n3 \(127\.0\.0\.1:\d+\) did not start \(exit code 2\)\. Its log, .*node\.log, ends:/);
+  assert.match(stderr, /n3 \(127\.0\.0\.1:\d+\) did not start \(exit code 2\)\. Last lines of .*node\.log:/);
   assert.match(stderr, /node-state\.json is corrupt/);
 });

@@ -251,7 +251,7 @@ test('up brings back those that joined, and nobody who has left', async () => {
   }
   const again = await runCommand(['start', 'n1', ...location()]);
   assert.equal(again.code, 2);
-  assert.match(again.stderr, /n1 is no member of the cluster any more.* start n1 --join --config /);
+  assert.match(again.stderr, /n1 is no longer a member of the cluster.* start n1 --join --config /);
   // Nobody could tell n3 that it was removed. It hands over what it has, and does not start again.
   const folder = `${cluster.local.dataRoot}/n3`;
   const { configPath } = cluster.local;

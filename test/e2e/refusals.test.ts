@@ -56,7 +56,7 @@ const wrongCalls: readonly (readonly [name: string, commandLine: readonly string
   [
     'a flag of the Go demo that is gone',
     ['--id=n1', '--kvwal=x'],
-    /--kvwal is gone: the log is the data, under --data-dir/,
+    /--kvwal is no longer supported: all data is stored in the log, under --data-dir/,
   ],
   ['a nodes file that does not exist', ['up', '--config', 'none.json'], /none\.json cannot be read/],
 ];

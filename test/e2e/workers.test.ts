@@ -172,7 +172,7 @@ test('when a worker cannot start none of them runs, and the reason is reported',
   const { code, stderr } = await serve('2', 'torn').result;
   assert.equal(code, 2, stderr);
   assert.match(stderr, /node-state\.json is corrupt/);
-  assert.match(stderr, /Worker 2 exited with code 2 before it served, so none is kept running/);
+  assert.match(stderr, /Worker 2 exited with code 2 during startup, so all workers were stopped/);
 });
 
 test("no worker creates data when one worker's port is taken", async () => {

@@ -1,13 +1,16 @@
 /**
- * Commits, aborts and resolves multi-key transactions (T2 to T5 in docs/internals/consensus.md). A
- * ledger is a register that holds many transaction
- * records of one coordinator (core/transactions/ledger.ts).
+ * Commits, aborts and resolves multi-key transactions (rules T2 to T5 in docs/internals/consensus.md).
+ *
+ * A transaction first writes an intent on each of its keys: a provisional version that holds the value before and after the transaction.
+ * Its outcome is then recorded in a ledger, a Paxos register that holds the transaction records of one coordinator
+ * (core/transactions/ledger.ts).
  *
  * A transaction commits when its coordinator adds a commit record to the ledger. A proposer that wants to replace an intent must first
- * decide its transaction: either the ledger already has the commit, or the proposer adds an abort record, which prevents any later commit.
- * The coordinator gets a short grace period before other nodes abort its transaction.
+ * settle the outcome of the intent's transaction: either the ledger already has a commit record, or the proposer adds an abort record,
+ * which prevents any later commit. The coordinator gets a short grace period before other nodes abort its transaction.
  *
- * A commit record is removed once later versions of all its keys are chosen. An abort record is removed once the coordinator has given up.
+ * A commit record is removed once Paxos has chosen a later version of each of its keys. An abort record is removed once the coordinator has
+ * stopped trying to commit.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -36,15 +39,15 @@ import { readLedger } from './ledger-reads.ts';
  * The state of a transaction that this node coordinates.
  *
  * - `pending`: it may still commit.
- * - `aborting`: other nodes may still look up its record.
- * - `aborted`: its coordinator has given up.
+ * - `aborting`: its intents are being rolled back, and other nodes may still look up its abort record.
+ * - `aborted`: this node will never try to commit it.
  * - `committed`: it has intents left to resolve.
  * - `resolved`: committed, with no intents left. Its record may be removed.
  */
 type TransactionState = 'pending' | 'aborting' | 'aborted' | 'committed' | 'resolved';
 
 export interface TransactionLedgersOptions {
-  /** The current context, which is replaced when the placement changes. */
+  /** Returns the current node context. The context is replaced when replica placement changes. */
   readonly nodeContext: () => NodeContext;
   readonly holdersOf: (token: Token) => Holders;
   /** Runs an atomic update of a key, bypassing admission control. */
@@ -53,7 +56,7 @@ export interface TransactionLedgersOptions {
     decide: (held: HeldValue | undefined) => Decision<Answer>,
     graceMs: number,
   ) => Promise<ChangeOutcome<Answer>>;
-  /** Resolves the intent on a key. Returns whether an accept quorum holds the result. */
+  /** Resolves the intent on a key. Returns whether a Paxos accept quorum has stored the resolved version. */
   readonly replaceIntent: (key: Uint8Array) => Promise<boolean>;
 }
 
@@ -65,19 +68,19 @@ export interface Transaction {
 }
 
 export interface CommittingTransaction extends Transaction {
-  /** Whether the transaction's promises can still be relied on. Checked right before each attempt to commit. */
+  /** Whether the Paxos promises that the transaction obtained are still valid. Checked right before each attempt to commit. */
   readonly isValid: () => boolean;
-  /** See `ChangeRequest.graceMs`. */
+  /** Extra time, beyond the request timeout, to find out whether an unconfirmed commit succeeded. See `ChangeRequest.graceMs`. */
   readonly graceMs: number;
 }
 
-/** Inspects the transaction records of a ledger, and may add one. It may run several times, and only the last run counts. */
+/** Inspects the transaction records of a ledger, and may add a record. It may run several times, and only the last run takes effect. */
 type Edit = (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly answer: unknown };
 
 interface SharedChange {
   readonly edits: Edit[];
   readonly graceMs: number;
-  /** Resolves to the answers of the edits, in order. */
+  /** Resolves to the result of each edit, in order. */
   readonly outcome: Promise<ChangeOutcome<readonly unknown[]>>;
 }
 
@@ -87,7 +90,7 @@ export class TransactionLedgers {
   readonly #states = new Map<string, TransactionState>();
   /** Ledgers for which a cleanup is scheduled. */
   readonly #cleaning = new Set<string>();
-  /** Ledger updates that more edits can still join, by ledger name. */
+  /** Pending ledger updates that still accept more edits, by ledger name. */
   readonly #shared = new Map<string, SharedChange>();
   readonly #ledgerOf = new WeakMap<Holders, Uint8Array>();
 
@@ -110,14 +113,17 @@ export class TransactionLedgers {
     return ledger;
   }
 
-  /** Registers a pending transaction, so that an abort record from another node is kept (T4). `commit` or `abort` must follow. */
+  /**
+   * Registers a pending transaction, so that cleanup keeps any abort record that another node adds for it (T4). The caller must later call
+   * `commit` or `abort`.
+   */
   begin(dot: Dot): void {
     this.#states.set(formatDot(dot), 'pending');
   }
 
   giveUp(dot: Dot): void {
     const state = this.#states.get(formatDot(dot));
-    assert(state !== 'committed' && state !== 'resolved', 'a committed transaction is never aborted');
+    assert(state !== 'committed' && state !== 'resolved', 'a committed transaction must not be aborted');
     this.#states.delete(formatDot(dot));
     this.#states.set(formatDot(dot), 'aborted');
     if (this.#states.size <= replicaLimits.abortsRemembered) return;
@@ -129,8 +135,8 @@ export class TransactionLedgers {
   }
 
   /**
-   * Aborts a transaction: rolls its intents back, and meanwhile adds an abort record, so that other nodes that find the intents need not
-   * wait for the coordinator.
+   * Aborts a transaction: rolls its intents back, and concurrently adds an abort record. The record lets other nodes resolve the intents
+   * without waiting for the coordinator.
    */
   async abort({ dot, ledger, keys }: Transaction): Promise<void> {
     const name = formatDot(dot);
@@ -172,15 +178,15 @@ export class TransactionLedgers {
     return isCommitted;
   }
 
-  /** Rolls the intents of a committed transaction forward. Its record may then be removed (T5). */
+  /** Rolls the intents of a committed transaction forward. Its commit record may then be removed (T5). */
   async rollForward({ dot, ledger, keys }: Transaction): Promise<void> {
     const name = formatDot(dot);
     const state = this.#states.get(name);
-    assert(state !== 'aborting' && state !== 'aborted', 'an aborted transaction is never rolled forward');
+    assert(state !== 'aborting' && state !== 'aborted', 'an aborted transaction must not be rolled forward');
     this.#states.set(name, 'committed');
     const resolved = await this.#replaceIntents(keys);
     if (!resolved.every(Boolean)) {
-      // The next update of the ledger finds the commit record, and retries.
+      // The next update of the ledger finds the commit record, and retries the roll-forward.
       this.#states.delete(name);
       return;
     }
@@ -193,8 +199,8 @@ export class TransactionLedgers {
   }
 
   /**
-   * Resolves an intent from memory: returns its before or after image, under the dot of the intent. Undefined unless this node coordinated
-   * the transaction and knows its outcome.
+   * Resolves an intent without reading the ledger. Returns its before or after image, with the intent's version id. Returns undefined
+   * unless this node coordinated the transaction and knows its outcome.
    */
   known(intent: StoredRecord): StoredRecord | undefined {
     const { dot } = intent.version;
@@ -212,7 +218,7 @@ export class TransactionLedgers {
 
   /**
    * Decides whether the before or the after image of an intent applies (T3). Aborts the transaction if it has not committed within the
-   * grace period. Undefined if its ledger is unavailable.
+   * grace period. Returns undefined if the ledger is unavailable.
    */
   async resolve(intent: StoredRecord): Promise<Resolution | undefined> {
     const { ledger } = decodeIntent(intent);
@@ -231,7 +237,7 @@ export class TransactionLedgers {
       if (read === undefined) return undefined;
       if (read.entry !== undefined) return read.entry.isCommitted ? 'after' : 'before';
       const waitedMs = clock.monotonicNow() - beganAtMs;
-      // A silent coordinator gets a shorter grace period: it may have left many intents, and each would cause this wait.
+      // An unresponsive coordinator gets a shorter grace period, because it may have left many intents and each would cause this wait.
       const isSilent = coordinator !== undefined && silentMs(coordinator) >= graceMs;
       if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : graceMs)) break;
       await sleep(clock, replicaLimits.transactionPollMs);
@@ -246,8 +252,8 @@ export class TransactionLedgers {
   }
 
   /**
-   * Updates a ledger, and resolves to the answer of `decide` or to the kind of failure. Edits that arrive before the ledger is read share
-   * one update, since each update reads and writes all transaction records.
+   * Updates a ledger, and resolves to the result of `decide` or to the kind of failure. Edits that arrive before the ledger is read are
+   * batched into one update, since each update reads and writes all transaction records.
    */
   async #change<Answer>(
     ledger: Uint8Array,
@@ -307,13 +313,16 @@ export class TransactionLedgers {
     return own.every((byte, index) => ledger[index] === byte);
   }
 
-  /** An abort record is needed until the coordinator has given up (T4), and a commit record until the intents are resolved (T5). */
+  /**
+   * Whether a transaction record must be kept. An abort record is needed while the transaction is pending or aborting (T4). A commit record
+   * is needed until the intents are resolved (T5).
+   */
   #isNeeded({ dot, isCommitted }: LedgerEntry): boolean {
     const state = this.#states.get(formatDot(dot));
     return isCommitted ? state !== 'resolved' : state === 'pending' || state === 'aborting';
   }
 
-  /** Resolves committed transactions from before a restart, and those whose intents could not be resolved earlier. */
+  /** Rolls forward transactions that committed before a restart, and transactions whose earlier roll-forward failed. */
   #rollForgottenForward(ledger: Uint8Array, entries: readonly LedgerEntry[]): void {
     for (const { dot, isCommitted, keys } of entries) {
       if (!isCommitted || this.#states.has(formatDot(dot))) continue;
@@ -322,10 +331,7 @@ export class TransactionLedgers {
     }
   }
 
-  /**
-   * Schedules a cleanup of the transaction records that remain once a ledger is idle. On a busy ledger, each commit removes the obsolete
-   * records.
-   */
+  /** Schedules the removal of obsolete transaction records, in case the ledger becomes idle. On a busy ledger, each commit removes them. */
   async #cleanSoon(ledger: Uint8Array): Promise<void> {
     const name = keyText(keyBytes(ledger));
     if (this.#cleaning.has(name)) return;

@@ -2,16 +2,16 @@
  * compat(0.1.0): merges the data of a `classic-level` database into the log. That release offered this LevelDB database as an
  * alternative to the log.
  *
- * If `engine` was ever changed, the directory has both stores, and neither knows of the other. A version that one store purged below
- * its stability floor (tombstone GC watermark) may survive only in the other, so each partition gets the lower of the two floors. Each
- * store also has the records that the other missed, so the merged store counts as incomplete only if both stores were incomplete, or if
- * any data is corrupt.
+ * If the `engine` setting was ever changed, the directory contains two independent stores. Each store has a stability floor (tombstone GC
+ * watermark) per partition. A version that one store purged below its floor may survive in the other store, so each partition gets the
+ * lower of the two floors. Each store also has the writes that the other missed, so the merged store counts as incomplete only if both
+ * stores were incomplete, or if any data is corrupt.
  *
- * The database is deleted once everything is durable elsewhere. An interrupted conversion begins again with
- * the first row: merging twice changes nothing.
+ * The database is deleted once everything is durable elsewhere. An interrupted conversion restarts from the first row, which is safe
+ * because merging is idempotent.
  *
- *   row     u8 kind · u8 length of the space's name · name · u64 token · key
- *   kinds   2 stability floors · 3 why data may be missing, as one word · "d" digest of a record · "r" record
+ *   row     u8 kind · u8 length of the key space name · name · u64 token · key
+ *   kinds   2 stability floors · 3 whether and why data may be missing (one word) · "d" digest of a record · "r" record
  *           rows of kinds 2 and 3 have a key of one byte, the kind
  */
 
@@ -45,7 +45,7 @@ export async function convertClassicLevel(options: LogStoreOptions): Promise<voi
   const names = (await disk.list(classicLevelFolder)).map(({ name }) => name);
   if (names.includes(currentFileName)) {
     if (await new Conversion(options).run()) return;
-    // Without this file the other files are no longer a database.
+    // Remove `CURRENT` first, so that after a crash the remaining files are not mistaken for a database.
     await disk.remove(`${classicLevelFolder}/${currentFileName}`);
     await disk.syncDirectory(classicLevelFolder);
   }
@@ -60,13 +60,13 @@ class Conversion {
     this.#options = options;
   }
 
-  /** Returns whether the database was set aside because some of it was unreadable. */
+  /** Runs the conversion. Returns true if the database was quarantined because part of it was unreadable. */
   async run(): Promise<boolean> {
     const { disk, observer, random, clock, partitions } = this.#options;
     observer.log('info', 'conversion.started', 'converting the classic-level data to the log');
     const { floors, doubt } = await this.#readSettings();
     await this.#joinFloors(floors);
-    // Everything is fsynced at the end. The limits are off, because the data was already stored once.
+    // Skip per-write fsyncs, since everything is fsynced at the end. Lift the size limits, since the old store already accepted this data.
     const store = await openLogStore({
       ...this.#options,
       durability: { mode: 'never' },
@@ -83,11 +83,16 @@ class Conversion {
     } finally {
       await store.close();
     }
-    // Peers remember positions in a longer log of this node, so start a new log generation.
+    // Peers may remember positions beyond the end of this log. Start a new log generation to invalidate those positions.
     await beginGeneration(disk, random);
-    observer.log('info', 'conversion.finished', `${records} records of classic-level are in the log now`, {
-      records,
-    });
+    observer.log(
+      'info',
+      'conversion.finished',
+      `converted ${records} records from classic-level to the log`,
+      {
+        records,
+      },
+    );
     if (!this.#isDamaged) return false;
     const aside = `${quarantineDirectory}/${classicLevelFolder}-${clock.wallNow()}`;
     await disk.makeDirectory(quarantineDirectory);
@@ -98,19 +103,20 @@ class Conversion {
     return true;
   }
 
-  /** Reads the floors, and the reason for missing data. Their rows come first. */
+  /** Reads the floors, and the reason (`doubt`) why the database may be missing data. These rows sort before all others. */
   async #readSettings(): Promise<{
     readonly floors: StabilityFloors;
     readonly doubt: false | DoubtCause;
   }> {
     const { checksum, partitions } = this.#options;
     const floors = new StabilityFloors({ partitions });
-    // A node writes this row at its first start; a store without it counts as fresh.
+    // A node writes the `doubtKind` row at its first start, so a database without that row is treated as new.
     let doubt: false | DoubtCause = 'fresh';
     for await (const { key, value } of this.#rows()) {
       if (key[0] === floorsKind) {
         const reason = floors.decode(value, checksum);
-        if (reason !== undefined) this.#noteDamage(`the stability floors: ${reason}`);
+        if (reason !== undefined)
+          this.#noteDamage(`cannot read the stability floors (tombstone GC watermarks): ${reason}`);
       } else if (key[0] === doubtKind) {
         const word = new TextDecoder().decode(value);
         doubt = word === 'whole' ? false : (doubtCauses.find((cause) => cause === word) ?? 'damaged');
@@ -119,7 +125,7 @@ class Conversion {
     return { floors, doubt };
   }
 
-  /** Writes the floors for the log. Repeating it after a crash has the same result. */
+  /** Writes the lower of the two stores' floors for each partition. It is idempotent, so it is safe to repeat after a crash. */
   async #joinFloors(floors: StabilityFloors): Promise<void> {
     const { disk, partitions } = this.#options;
     const isLogThere = (await disk.list(logDirectory)).length > 0;
@@ -141,7 +147,7 @@ class Conversion {
     else await store.stopVouching(cause);
   }
 
-  /** Returns the number of records, hints included. */
+  /** Merges all records and hints into the store, and returns their number. */
   async #mergeRecords(store: LogStore): Promise<number> {
     let digests = 0;
     let records = 0;
@@ -168,7 +174,7 @@ class Conversion {
     return records;
   }
 
-  /** Undefined if the row is corrupt. */
+  /** Decodes the record in a row. Returns undefined if the row is corrupt. */
   #recordOf({ key: row, value }: Row): StoredRecord | undefined {
     const key = row.subarray(2 + (row[1] ?? 0) + tokenBytes);
     try {
@@ -194,8 +200,8 @@ class Conversion {
 }
 
 /**
- * Merges a record or a hint. If a record is rejected as older than the GC watermark, the older version that it supersedes is removed
- * too.
+ * Merges a record or a hint. If the store rejects a record as older than the floor, any older version that the record supersedes is removed
+ * from the store.
  */
 async function mergeInto(store: LogStore, space: string, record: StoredRecord): Promise<void> {
   try {

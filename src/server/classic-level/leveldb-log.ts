@@ -1,17 +1,17 @@
 /**
- * compat(0.1.0): reads LevelDB's log format, which its write-ahead logs and its list of tables (`MANIFEST`) have in common, after
+ * compat(0.1.0): reads the log format that LevelDB uses for its write-ahead logs and its list of tables (`MANIFEST`). Based on
  * `doc/log_format.md` and `db/log_reader.cc` of LevelDB 1.20.
  *
- *   file      blocks of 32 KiB, the last one shorter; a block's remainder of under 7 bytes is zero padding
- *   piece     0  u32  CRC-32C of bytes 6 on, masked         (all integers little-endian)
+ *   file      blocks of 32 KiB, the last one shorter; if fewer than 7 bytes remain in a block, they are zero padding
+ *   piece     0  u32  masked CRC-32C of type and data         (all integers little-endian)
  *             4  u16  length of the data
- *             6  u8   1 a whole record, 2 its beginning, 3 its middle, 4 its end
+ *             6  u8   type: 1 whole record, 2 first piece, 3 middle piece, 4 last piece
  *             7       data
  */
 
 import type { DiskFile } from '../../ports/disk.ts';
 
-/** Called for corrupt bytes. */
+/** Called for each corrupt part of a file. */
 export type OnDamage = (damage: {
   readonly file: string;
   readonly offset: number;
@@ -22,7 +22,7 @@ const blockBytes = 32 * 1024;
 const pieceHeaderBytes = 7;
 const [wholeRecord, recordStart, recordEnd] = [1, 2, 4];
 
-/** The records of a log. A last record truncated by a crash is not corruption: it was never acknowledged. */
+/** Yields the records of a log. A final record that a crash truncated is not reported as corrupt, because it was never acknowledged. */
 export async function* logRecords(file: DiskFile, onDamage: OnDamage): AsyncGenerator<Uint8Array> {
   const size = await file.size();
   const block = new Uint8Array(blockBytes);
@@ -33,7 +33,7 @@ export async function* logRecords(file: DiskFile, onDamage: OnDamage): AsyncGene
       const dataBytes = (block[at + 4] ?? 0) | ((block[at + 5] ?? 0) << 8);
       const kind = block[at + 6] ?? 0;
       const end = at + pieceHeaderBytes + dataBytes;
-      // Space that was reserved but never written.
+      // The rest of the block was preallocated but never written.
       if (kind === 0 && dataBytes === 0) break;
       if (end > length && length < blockBytes) return;
       const isIntact = end <= length && readMasked(block, at) === crc32c(block, at + 6, end);
@@ -55,8 +55,8 @@ export async function* logRecords(file: DiskFile, onDamage: OnDamage): AsyncGene
 }
 
 /**
- * Reads a checksum as LevelDB stores it: rotated and offset, because a CRC over data that contains its own
- * CRCs detects little.
+ * Reads and unmasks a checksum. LevelDB masks each CRC (rotates it and adds a constant), because a CRC is weak over data that contains
+ * embedded CRCs.
  */
 export function readMasked(bytes: Uint8Array, at: number): number {
   const turned = (readLittle32(bytes, at) - 0xa282ead8) >>> 0;
@@ -74,7 +74,7 @@ const crcTable = Uint32Array.from({ length: 256 }, (_, byte) => {
   return remainder;
 });
 
-/** CRC-32C (Castagnoli) of the bytes from `start` to before `end`. */
+/** CRC-32C (Castagnoli) of the bytes from `start` (inclusive) to `end` (exclusive). */
 export function crc32c(bytes: Uint8Array, start: number, end: number): number {
   let remainder = -1;
   for (let at = start; at < end; at++) {
@@ -83,7 +83,7 @@ export function crc32c(bytes: Uint8Array, start: number, end: number): number {
   return ~remainder >>> 0;
 }
 
-/** Reads the integers and texts of LevelDB's records one after the other. */
+/** Reads little-endian integers and byte strings sequentially from a LevelDB record. */
 export class LittleCursor {
   readonly bytes: Uint8Array;
   at: number;
@@ -97,7 +97,7 @@ export class LittleCursor {
     return this.at >= this.bytes.length;
   }
 
-  /** Seven bits per byte, the lowest first; the top bit means that another byte follows. */
+  /** Reads a varint: seven bits per byte, least significant first. The top bit means that another byte follows. */
   varint(): number {
     for (let value = 0, unit = 1; ; unit *= 128) {
       const byte = this.bytes[this.at++] ?? 0;
@@ -106,7 +106,7 @@ export class LittleCursor {
     }
   }
 
-  /** An integer of up to eight bytes. */
+  /** Reads a little-endian integer of `length` bytes, at most eight. */
   little(length: number): number {
     return this.take(length).reduceRight((value, byte) => value * 256 + byte, 0);
   }

@@ -1,9 +1,9 @@
 /**
  * compat(0.1.0): reads the rows of a LevelDB database, and leaves its folder unchanged.
  *
- * A key may be in several tables and in the log, with all versions written over time. The rows are merged in key order, and the
- * newest entry of each key counts. Memory holds the log, which LevelDB lets grow to 4 MiB, and one block of each table that
- * overlaps at the current key.
+ * Versions of a key may be spread over several tables and the write-ahead log. These sources are merged in key order, and the newest entry
+ * of each key wins. The reader keeps the whole log in memory (up to 4 MiB), plus one block of each table whose key range includes the
+ * current key.
  */
 
 import { compareBytes } from '../../core/bytes.ts';
@@ -65,7 +65,7 @@ export async function* levelRows(disk: Disk, folder: string, onDamage: OnDamage)
   }
 }
 
-/** The ordered entries of the log or of one table, with a position. */
+/** A cursor over the sorted entries of the log or of one table. */
 class EntrySource {
   readonly #blocks: AsyncGenerator<readonly LevelEntry[]>;
   #block: readonly LevelEntry[] = [];
@@ -85,7 +85,7 @@ class EntrySource {
     return compareEntries(this.entry, other.entry) < 0;
   }
 
-  /** Moves to the next entry; false if a further block must be read for it. */
+  /** Moves to the next entry. Returns false if the current block is exhausted. */
   advanceInBlock(): boolean {
     return ++this.#at < this.#block.length;
   }
@@ -105,7 +105,7 @@ class EntrySource {
   }
 }
 
-/** By key, the newest first. */
+/** Orders entries by key, and then from newest to oldest. */
 function compareEntries(left: LevelEntry, right: LevelEntry): number {
   return compareBytes(left.key, right.key) || right.sequence - left.sequence;
 }
@@ -128,8 +128,8 @@ async function* blocksOfTable(
 }
 
 /**
- * Decodes a record of the log: u64 sequence of its first entry, u32 number of entries, and for each entry u8
- * 1 for a value or 0 for a removal, the key, and the value.
+ * Decodes a write batch from the log. The header is a u64 sequence number of the first entry and a u32 entry count. Each entry is a u8 type
+ * (1 put, 0 delete), the key and, for a put, the value.
  */
 function entriesOfBatch(record: Uint8Array): LevelEntry[] {
   const cursor = new LittleCursor(record);
@@ -144,7 +144,7 @@ function entriesOfBatch(record: Uint8Array): LevelEntry[] {
 }
 
 interface LevelFiles {
-  /** Ordered by their smallest keys. */
+  /** The tables, sorted by their smallest keys. */
   readonly tables: { readonly path: string; readonly smallest: Uint8Array }[];
   readonly logs: readonly string[];
 }
@@ -157,7 +157,8 @@ async function listFiles(disk: Disk, folder: string): Promise<LevelFiles> {
   await current.read(text, 0);
   await current.close();
   const manifest = new TextDecoder().decode(text).trim();
-  if (!names.includes(manifest)) throw unreadable(folder, `${currentFileName} names no file of the folder`);
+  if (!names.includes(manifest))
+    throw unreadable(folder, `${currentFileName} refers to a manifest file that does not exist`);
   const file = await disk.open(`${folder}/${manifest}`, 'read');
   const list = new TableList();
   try {
@@ -180,7 +181,7 @@ async function listFiles(disk: Disk, folder: string): Promise<LevelFiles> {
   };
 }
 
-/** The current tables by number, with their smallest keys, and the first log that the tables don't include yet. */
+/** The live tables (table number to smallest key), and the number of the first log that has not yet been flushed to a table. */
 class TableList {
   readonly tables = new Map<number, Uint8Array>();
   firstLog = 0;
@@ -205,7 +206,8 @@ class TableList {
         added.set(number, levelEntry(change.text(), change.bytes).key);
         change.text();
       } else {
-        // The next file number, the last sequence, or the previous log, which LevelDB no longer uses.
+        // The other tags each hold one varint that is not needed here: the next file number, the last sequence number or the previous log
+        // number.
         change.varint();
       }
     }

@@ -4,8 +4,8 @@
  *
  *   table     data blocks · … · index block · footer: two block handles, zeros, u64 magic number
  *   handle    varint offset · varint length
- *   block     data · u8 compression (0 none, 1 Snappy) · u32 masked CRC-32C of all before
- *   data      entries · u32 start of every 16th entry, or so · u32 number of these
+ *   block     data · u8 compression (0 none, 1 Snappy) · u32 masked CRC-32C of the preceding bytes
+ *   data      entries · u32 offset of each restart point (about every 16th entry) · u32 number of restart points
  *   entry     varint key bytes shared with the previous key · varint rest of key · varint value bytes · rest · value
  *   key       user key · u64 sequence << 8 | kind (1 value, 0 deletion)       (little-endian)
  */
@@ -13,12 +13,12 @@
 import type { DiskFile } from '../../ports/disk.ts';
 import { crc32c, LittleCursor, readLittle32, readMasked, type OnDamage } from './leveldb-log.ts';
 
-/** A version of a key: a value, or the removal of the key. */
+/** A version of a key: a value or a deletion. */
 export interface LevelEntry {
   readonly key: Uint8Array;
-  /** Counts the changes of the database; the entry with the greater sequence is newer. */
+  /** LevelDB's sequence number. An entry with a higher number is newer. */
   readonly sequence: number;
-  /** Undefined if the key was removed. */
+  /** The value; undefined for a deletion. */
   readonly value: Uint8Array | undefined;
 }
 
@@ -26,7 +26,7 @@ const footerBytes = 48;
 const blockTrailerBytes = 5;
 const sequenceBytes = 8;
 
-/** The entries of a table in order, a block at a time. Corrupt blocks are left out. */
+/** Yields the entries of a table in order, one block at a time. Corrupt blocks are reported and skipped. */
 export async function* tableBlocks(
   file: DiskFile,
   onDamage: OnDamage,
@@ -45,7 +45,7 @@ export async function* tableBlocks(
   }
 }
 
-/** Splits the key under which LevelDB stores an entry. */
+/** Builds an entry by splitting a LevelDB internal key into the user key, sequence number and kind. */
 export function levelEntry(internalKey: Uint8Array, value: Uint8Array): LevelEntry {
   const keyBytes = internalKey.length - sequenceBytes;
   const low = readLittle32(internalKey, keyBytes);
@@ -57,9 +57,7 @@ export function levelEntry(internalKey: Uint8Array, value: Uint8Array): LevelEnt
   };
 }
 
-/**
- * Key and value as stored in a block. In the index block every value is a handle, whatever kind its key has.
- */
+/** A raw key and value from a block. In the index block, every value is a block handle, and the kind byte of the key is ignored. */
 type StoredEntry = readonly [key: Uint8Array, value: Uint8Array];
 
 interface BlockHandle {
@@ -105,7 +103,7 @@ function blockEntries(block: Uint8Array): StoredEntry[] {
   return entries;
 }
 
-/** Unpacks Snappy: literal runs of bytes, and copies of earlier ones. */
+/** Decompresses a Snappy block, which consists of literals and back-references to earlier output. */
 function unpacked(packed: Uint8Array): Uint8Array {
   const cursor = new LittleCursor(packed);
   const bytes = new Uint8Array(cursor.varint());
@@ -122,7 +120,7 @@ function unpacked(packed: Uint8Array): Uint8Array {
     }
     const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
     const back = kind === 1 ? (tag >>> 5) * 256 + cursor.little(1) : cursor.little(kind === 2 ? 2 : 4);
-    // The copy may overlap its own output.
+    // Copy byte by byte, because the source and destination may overlap.
     for (const end = to + length; to < end; to++) bytes[to] = bytes[to - back] ?? 0;
   }
   return bytes;

@@ -54,6 +54,6 @@ test('nodes that never see each other are named, and so is a node that does not 
   const n3: ClusterNode = { ...running, address: { host: '127.0.0.1', port } };
   const [ofSecond, ofThird, ...others] = await waitUntilConnected([n1, n2, n3], 0);
   assert.match(ofSecond ?? '', /^n2 \(127\.0\.0\.1:\d+\) does not see n1, n3 yet$/);
-  assert.match(ofThird ?? '', /^n3 \(127\.0\.0\.1:\d+\) does not say which nodes it sees: .*ECONNREFUSED/);
+  assert.match(ofThird ?? '', /^n3 \(127\.0\.0\.1:\d+\) did not report which peers are up: .*ECONNREFUSED/);
   assert.deepEqual(others, []);
 });

@@ -1,8 +1,8 @@
 /**
- * Starts nodes of the local cluster and waits for them, for `up`, `start`, `demo` and the tests.
+ * Starts nodes of the local cluster and waits for them to respond. Used by `up`, `start`, `demo` and the tests.
  *
- * A second call is harmless: running nodes are left alone. All addresses are checked before the first process
- * starts, so that an occupied port does not leave half a cluster.
+ * Nodes that are already running are left alone. All addresses are checked before the first process starts, so that a port conflict does
+ * not leave the cluster partly started.
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -30,7 +30,7 @@ export interface BroughtUp {
   readonly alreadyRunning: readonly ClusterNode[];
 }
 
-/** Starts the nodes. Throws `CommandFailure` naming each that failed; the others keep running. */
+/** Starts the nodes. If any fail to start, throws a `CommandFailure` that names them. The other nodes keep running. */
 export async function bringUp(
   cluster: LocalCluster,
   nodes: readonly ClusterNode[],
@@ -47,7 +47,7 @@ export async function bringUp(
   );
   if (portProblems.length > 0) throw new CommandFailure(`${portProblems.join('\n')}\nNothing was started.`);
 
-  // The logs are opened before any process starts, so that an unwritable log does not leave half a cluster.
+  // Open all logs before any process starts, so that an unwritable log does not leave the cluster partly started.
   const logStarts = new Map<ClusterNode, number>();
   for (const node of toStart) {
     await giveRecord(cluster, node);
@@ -64,8 +64,9 @@ export async function bringUp(
 }
 
 /**
- * Gives a member that has lost its disk the cluster record (current membership) of the other nodes on this machine. The nodes file
- * lists only the initial members: with that file alone, the member might look for members that have left, or bootstrap a new cluster.
+ * If a member has lost its disk, gives it a copy of the cluster record (current membership) from the other nodes on this machine. The nodes
+ * file lists only the initial members. With that file alone, the member might try to contact members that have left, or bootstrap a new
+ * cluster.
  */
 async function giveRecord(cluster: LocalCluster, node: ClusterNode): Promise<void> {
   const { record } = cluster;
@@ -76,7 +77,10 @@ async function giveRecord(cluster: LocalCluster, node: ClusterNode): Promise<voi
   await keepJoined(dataDirectory, { settings: {}, record, needsNodesFile: true });
 }
 
-/** Checks the data of all nodes, because the nodes to start must be compatible with the others. Throws `CONFIG_INVALID`. */
+/**
+ * Throws `CONFIG_INVALID` if a data directory does not match the nodes file. Checks every node of the cluster, because the nodes being
+ * started must be compatible with the rest.
+ */
 async function refuseForeignData(cluster: LocalCluster, nodes: readonly ClusterNode[]): Promise<void> {
   const asked = new Set(nodes.flatMap((node) => workersOfNode(cluster.settings, node)));
   const problems: string[] = [];
@@ -92,8 +96,8 @@ async function refuseForeignData(cluster: LocalCluster, nodes: readonly ClusterN
 }
 
 /**
- * Waits until every node can meet both quorums; throws `CommandFailure` with the reasons of the nodes that
- * can't.
+ * Waits until every node can reach its read and write quorums. On timeout, throws a `CommandFailure` that says why each remaining node is
+ * not ready.
  */
 export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: number): Promise<void> {
   let waiting = new Map<ClusterNode, string>();
@@ -117,8 +121,8 @@ export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: numb
 }
 
 /**
- * Waits until every node counts every other as up. Before that, a write may be stored as a hint although its replica is already
- * running. Returns a sentence for each node that still does not see all other nodes at the timeout. Throws `LoginFailure`.
+ * Waits until every node sees every other node as up. Until then, a write may be stored as a hint although its replica is already running.
+ * On timeout, returns a message for each node that still does not see all the others. Throws `LoginFailure`.
  */
 export async function waitUntilConnected(
   nodes: readonly ClusterNode[],
@@ -138,8 +142,8 @@ export async function waitUntilConnected(
 }
 
 /**
- * Waits until the key groups of the nodes file are active, some seconds after the first start of a cluster, so that the next
- * client can use them. The timeout is short, because key groups may have to wait for members to be upgraded.
+ * Waits until the key groups configured in the nodes file are active, so that clients can use them immediately. They become active a few
+ * seconds after a cluster first starts. The timeout is short, because they may stay inactive until all members are upgraded.
  */
 export async function waitUntilGrouped(
   { config: { groups = [], upgrade } }: ClusterSettings,
@@ -148,21 +152,21 @@ export async function waitUntilGrouped(
   if (groups.length === 0 || upgrade === 'manual') return;
   const haveBegun = async (): Promise<boolean> => {
     const reply = await new KeyClient(node.address).request('GET', '/cluster');
-    // The user may lack the right to see this page.
+    // Stop waiting on an error, since the user may not have permission to read `/cluster`.
     if (!hasStatus(reply, 200)) return true;
     return clusterSchema.parse(JSON.parse(reply.body.toString())).settings_agreed.includes('groups');
   };
   await waitUntil(haveBegun, { boundMs: groupsWaitMs });
 }
 
-/** A sentence naming the nodes that `node` does not count as up; undefined when it sees them all. */
+/** Returns a message that lists the nodes that `node` does not see as up, or undefined if it sees them all. */
 async function unseenBy(node: ClusterNode, nodes: readonly ClusterNode[]): Promise<string | undefined> {
   let seen: readonly string[];
   try {
     seen = await new KeyClient(node.address).peersUp();
   } catch (error) {
     if (error instanceof LoginFailure) throw error;
-    return `${nameOf(node)} does not say which nodes it sees: ${errorMessageOf(error)}`;
+    return `${nameOf(node)} did not report which peers are up: ${errorMessageOf(error)}`;
   }
   const unseen = nodes.filter(({ id }) => id !== node.id && !seen.includes(id)).map(({ id }) => id);
   if (unseen.length === 0) return undefined;
@@ -179,5 +183,5 @@ async function waitForRunning(
   });
   if (answers) return { ok: true };
   const logs = printedCommand('logs', node.id, ...cluster.options);
-  return { ok: false, message: `${nameOf(node)} runs but does not answer. Read its log: ${logs}` };
+  return { ok: false, message: `${nameOf(node)} is running but not responding. Read its log: ${logs}` };
 }

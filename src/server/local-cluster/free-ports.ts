@@ -1,8 +1,8 @@
 /**
- * Finds free ports of the loopback.
+ * Finds free ports on the loopback interface.
  *
- * Random ports lie below the range that operating systems use for outgoing connections (32768 and up on
- * Linux), so that a killed node finds its port still free at its next start.
+ * Random ports are chosen below the ephemeral range that operating systems use for outgoing connections (32768 and up on Linux). So no
+ * outgoing connection can take a node's port while the node is down.
  */
 
 import { randomInt } from 'node:crypto';
@@ -32,13 +32,13 @@ export async function firstFreePort(min: number, max: number): Promise<number | 
   return undefined;
 }
 
-/** Finds the lowest `count` ports from `min` on that can be bound now. */
+/** Finds the lowest `count` ports at or above `min` that can be bound now. */
 export async function freePortsFrom(min: number, count: number): Promise<readonly number[]> {
   const ports: number[] = [];
   for (let port = min; ports.length < count; port++) {
     const free = await firstFreePort(port, portMax);
     if (free === undefined)
-      throw new Error(`found only ${ports.length} of ${count} free ports from ${min} on`);
+      throw new Error(`found only ${ports.length} of ${count} free ports at or above ${min}`);
     ports.push((port = free));
   }
   return ports;

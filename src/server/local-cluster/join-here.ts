@@ -1,4 +1,4 @@
-/** Adds new nodes on this machine to its running cluster, each at the next free port. */
+/** Adds new nodes to the cluster that is running on this machine. Each gets the next free port. */
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
@@ -16,7 +16,7 @@ export interface JoiningOptions {
   readonly weight?: number;
 }
 
-/** Throws `CommandFailure` or `UsageFailure` with the reason. Resolves before the new node runs. */
+/** Adds a node to the cluster's membership, without starting it. Throws `CommandFailure` or `UsageFailure`. */
 export async function joinHere(cluster: LocalCluster, id: string, options: JoiningOptions): Promise<void> {
   if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is not a valid node id.`);
   const workers = await newNode(cluster, id, options);
@@ -25,7 +25,7 @@ export async function joinHere(cluster: LocalCluster, id: string, options: Joini
   const dataDirectory = dataDirectoryOf(cluster, first);
   if (await hasData(dataDirectory)) {
     throw new CommandFailure(
-      `${dataDirectory} has the data of a former ${id}, which is no longer needed: move it away, then try again.`,
+      `${dataDirectory} contains obsolete data from an earlier node named ${id}. Move the directory away, then try again.`,
     );
   }
   const zone = options.zone ?? (first.zone === '' ? undefined : first.zone);
@@ -65,6 +65,6 @@ async function someMember({ settings }: LocalCluster): Promise<ClusterNode['addr
   const member = nodes.find((_, index) => answers[index]?.kind !== 'silent');
   if (member !== undefined) return member.address;
   throw new CommandFailure(
-    'No node answers: a node joins a running cluster, so start the other nodes first.',
+    'No node is responding. A new node can only join a running cluster, so start the other nodes first.',
   );
 }

@@ -1,8 +1,8 @@
 /**
- * Starts one node of the local cluster as a background process, and waits until it answers.
+ * Starts one node of the local cluster as a background process, and waits until it responds.
  *
- * The process is detached: it outlives the command and its terminal. A failed start reports its reason and
- * the end of the node's log. A slow node may continue to start.
+ * The process is detached, so it outlives the command and its terminal. If the start fails, the error gives the reason and the last lines
+ * of the node's log. A node that does not respond in time is left running, since it may still be starting.
  */
 
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -19,21 +19,21 @@ import { lastLines, logPathOf, sizeOf } from './node-log.ts';
 import { heapFlags, mainPath } from '../../program/program-process.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
-/** Log lines to show when a node did not start. */
+/** The number of log lines to show when a node fails to start. */
 const shownLogLines = 15;
 
 export interface Launch {
   readonly node: ClusterNode;
   readonly pid: number;
-  /** Resolves once the node answers, has exited, or `boundMs` have passed. */
+  /** Resolves when the node responds or exits, or after `boundMs` at the latest. */
   waitForAnswer(boundMs: number): Promise<LaunchOutcome>;
 }
 
 type LaunchOutcome = { readonly ok: true } | { readonly ok: false; readonly message: string };
 
 /**
- * The reason why a node or one of its workers cannot bind an address now; undefined when all can. It must include the
- * system's error code: `startCluster` retries on `EADDRINUSE`.
+ * Returns an error message if an address of the node or of its workers cannot be bound, or else undefined. The message must include the
+ * system error code, because `startCluster` retries on `EADDRINUSE`.
  */
 export async function portProblem(cluster: LocalCluster, node: ClusterNode): Promise<string | undefined> {
   const own = workersOfNode(cluster.settings, node).flatMap((worker) => [worker.address, worker.peerAddress]);
@@ -45,13 +45,13 @@ export async function portProblem(cluster: LocalCluster, node: ClusterNode): Pro
     const problem =
       code === 'EADDRINUSE'
         ? `is in use by another program: stop it, or give ${node.id} another address (${code})`
-        : `cannot be bound on this machine (${code}): all nodes of a local cluster run here`;
+        : `cannot be bound on this machine (${code}): every node of a local cluster needs a local address`;
     return `${text}, the address of ${node.id}, ${problem}`;
   }
   return undefined;
 }
 
-/** Whether the node and all of its workers answer. */
+/** Whether the node and all of its workers respond to a health check. */
 async function allAnswer(cluster: LocalCluster, node: ClusterNode): Promise<boolean> {
   const answers = await Promise.all(
     workersOfNode(cluster.settings, node).map(({ address }) => healthOf(address)),
@@ -59,7 +59,7 @@ async function allAnswer(cluster: LocalCluster, node: ClusterNode): Promise<bool
   return answers.every(({ kind }) => kind !== 'silent');
 }
 
-/** Starts the process of a node that does not run; `logStart` is the result of `prepareLog`. */
+/** Spawns the process of a stopped node. `logStart` is the log offset at which its output begins, as returned by `prepareLog`. */
 export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: number): Launch {
   const dataDirectory = dataDirectoryOf(cluster, node);
   const child = spawnNode(cluster, node, dataDirectory);
@@ -71,11 +71,11 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
       since: logStart,
       until: await sizeOf(logPath),
     });
-    const said = lines.length === 0 ? ['(it wrote nothing)'] : lines;
+    const said = lines.length === 0 ? ['(no output)'] : lines;
     return {
       ok: false,
       message: [
-        `${nameOf(node)} ${outcome}. Its log, ${logPath}, ends:`,
+        `${nameOf(node)} ${outcome}. Last lines of ${logPath}:`,
         ...said.map((line) => `  ${line}`),
       ].join('\n'),
     };
@@ -89,7 +89,7 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
       await waitUntil(
         async () => {
           if (hasExited(child)) return true;
-          // An answer may come from another process on this port, so the pid must match too.
+          // Check the pid too, because another process could be responding on this port.
           answered =
             (await mainProcessOf(cluster, node))?.pid === child.pid && (await allAnswer(cluster, node));
           return answered;

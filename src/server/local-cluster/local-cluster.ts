@@ -1,14 +1,14 @@
 /**
- * The cluster of `nodes.json` on this machine, with the nodes that joined it: every node is a background process
- * with its own directory.
+ * A cluster that runs on this machine: the nodes in `nodes.json`, plus any that joined later. Every node is a background process with its
+ * own directory.
  *
  *   <data-dir>/<id>/            the node's data directory
- *   <data-dir>/<id>/node.pid    names the process that serves it (`pid-file.ts`)
+ *   <data-dir>/<id>/node.pid    identifies the node's process (`pid-file.ts`)
  *   <data-dir>/<id>/node.log    the output of that process (`node-log.ts`)
  *
- * A node with workers keeps their folders inside its data directory (`worker-folders.ts`), and one log for all workers. There is
- * no other state: commands ask the operating system and the node whether it runs, so a second terminal, a crash or a reboot cannot
- * mislead them.
+ * A node with workers keeps their folders inside its data directory (`worker-folders.ts`), and one log for all workers. There is no other
+ * state: to find out whether a node is running, commands query the operating system and the node. So the result is correct from any
+ * terminal, and after a crash or reboot.
  */
 
 import { join, resolve } from 'node:path';
@@ -27,7 +27,7 @@ import { pidFileName, runningProcess, workersPidFileName, type RunningProcess } 
 import { workerDirectory } from '../worker-folders.ts';
 
 export interface LocalCluster {
-  /** The settings with the present members, see `local-members.ts`. */
+  /** The cluster settings, with the current members as `nodes` (see `local-members.ts`). */
   readonly settings: ClusterSettings;
   /** The settings of the nodes file alone, without later membership changes. */
   readonly file: ClusterSettings;
@@ -38,10 +38,10 @@ export interface LocalCluster {
   readonly record: ClusterRecord | undefined;
   /** A warning to print if the nodes file differs from the current members. */
   readonly difference: string | undefined;
-  /** Absolute, because the nodes outlive the command and its working directory. */
+  /** The path of the nodes file. It is absolute, because the nodes outlive the command and its working directory. */
   readonly configPath: string;
   readonly dataRoot: string;
-  /** Options that point another command at this cluster from any folder; empty for the default cluster. */
+  /** Command-line options that select this cluster from any working directory; empty for the default cluster. */
   readonly options: readonly string[];
 }
 
@@ -76,8 +76,8 @@ export function dataDirectoryOf(cluster: LocalCluster, node: ClusterNode): strin
 }
 
 /**
- * The nodes with these ids in the given order, or all nodes. Throws `CONFIG_INVALID` for an unknown id, and
- * `UsageFailure` for a single worker, which starts and stops only with its node.
+ * Returns the nodes with these ids in the given order, or all nodes if `ids` is empty. Throws `CONFIG_INVALID` for an unknown id. Throws
+ * `UsageFailure` for the id of a worker, since workers start and stop only with their node.
  */
 export function chosenNodes(cluster: LocalCluster, ids: readonly string[]): readonly ClusterNode[] {
   if (ids.length === 0) return startedNodes(cluster.settings);
@@ -85,17 +85,19 @@ export function chosenNodes(cluster: LocalCluster, ids: readonly string[]): read
     const node = localNodeOf(cluster, id);
     const { worker } = node;
     if (worker === undefined || worker.number === 1) return node;
-    throw new UsageFailure(`${id} is a worker of ${worker.node}: name ${worker.node} for all its workers.`);
+    throw new UsageFailure(
+      `${id} is a worker of ${worker.node}: specify ${worker.node} instead, which includes all its workers.`,
+    );
   });
 }
 
-/** Finds a member by its id; throws `CONFIG_INVALID`, also for a member that has left. */
+/** Finds a member by its id. Throws `CONFIG_INVALID` if the id is unknown or the member has left the cluster. */
 export function localNodeOf({ settings, file, dataRoot, options }: LocalCluster, id: string): ClusterNode {
   const isIn = ({ nodes }: ClusterSettings): boolean => nodes.some((node) => node.id === id);
   if (isIn(settings) || !isIn(file)) return nodeOf(settings, id);
   throw new StoreError(
     'CONFIG_INVALID',
-    `${id} is no member of the cluster any more. To add it again, move ${join(dataRoot, id)} away, then: ` +
+    `${id} is no longer a member of the cluster. To add it again, move ${join(dataRoot, id)} away, then run: ` +
       printedCommand('start', id, '--join', ...options),
   );
 }
@@ -108,7 +110,7 @@ export function mainProcessOf(cluster: LocalCluster, node: ClusterNode): Promise
   );
 }
 
-/** All running processes of a node: first the one to signal, then its workers. */
+/** All running processes of a node: the main process first, then its workers. */
 export async function processesOf(
   cluster: LocalCluster,
   node: ClusterNode,
@@ -119,7 +121,7 @@ export async function processesOf(
   return found.filter((running) => running !== undefined);
 }
 
-/** The process that serves a member's data directory now, if any. */
+/** The running process that is using a member's data directory, if any. */
 export function processOf(cluster: LocalCluster, node: ClusterNode): Promise<RunningProcess | undefined> {
   return runningProcess(dataDirectoryOf(cluster, node));
 }

@@ -1,8 +1,8 @@
 /**
  * `node.log`: the standard output and error of a background node.
  *
- * The file grows over restarts. A node that starts with a log past its limit first renames it to
- * `node.log.1`, so there are never more than two log files.
+ * Each run appends to the file. If the file exceeds its size limit when the node starts, it is first renamed to `node.log.1`, so there are
+ * never more than two log files.
  */
 
 import { mkdir, open, rename, stat } from 'node:fs/promises';
@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { programLimits } from '../../program/program-limits.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 
-/** Longest part of a log to read at once: thousands of lines. */
+/** Maximum number of bytes to read from a log per call. It is enough for thousands of lines. */
 const tailBytesMax = 256 * 1024;
 
 export function logPathOf(dataDirectory: string): string {
@@ -19,8 +19,8 @@ export function logPathOf(dataDirectory: string): string {
 }
 
 /**
- * Prepares the log for a new start and resolves to the offset of its first line. Throws when the log cannot
- * be written.
+ * Creates or rotates the log before a node starts. Resolves to the offset at which the node's output will begin. Throws if the log is not
+ * writable.
  */
 export async function prepareLog(dataDirectory: string): Promise<number> {
   await mkdir(dataDirectory, { recursive: true });
@@ -32,7 +32,7 @@ export async function prepareLog(dataDirectory: string): Promise<number> {
   return 0;
 }
 
-/** The last lines of a log between two offsets; empty without a log. */
+/** The last `count` lines of a log between two offsets; empty if the log does not exist. */
 export async function lastLines(
   path: string,
   range: { readonly count: number; readonly since: number; readonly until: number },
@@ -40,7 +40,7 @@ export async function lastLines(
   const { count, since, until } = range;
   const start = Math.max(since, until - tailBytesMax);
   const lines = (await readRange(path, start, until)).split('\n');
-  // Reading may begin in the middle of the first line, and the text after the last line break is empty.
+  // Drop the first line if it may be partial, and the empty string after the last line break.
   if (start > since) lines.shift();
   if (lines.at(-1) === '') lines.pop();
   return count === 0 ? [] : lines.slice(-count);
@@ -52,7 +52,7 @@ export async function newLines(
   offset: number,
 ): Promise<{ readonly lines: readonly string[]; readonly offset: number }> {
   const size = await sizeOf(path);
-  // The file has shrunk, so the log was rotated.
+  // If the file has shrunk, the log was rotated, so read from the start.
   const start = size < offset ? 0 : offset;
   const text = await readRange(path, start, Math.min(size, start + tailBytesMax));
   const complete = text.slice(0, text.lastIndexOf('\n') + 1);
@@ -60,7 +60,7 @@ export async function newLines(
   return { lines: complete.slice(0, -1).split('\n'), offset: start + Buffer.byteLength(complete) };
 }
 
-/** Length of a log in bytes; 0 when there is none. */
+/** The size of a log in bytes; 0 if the file does not exist. */
 export async function sizeOf(path: string): Promise<number> {
   try {
     return (await stat(path)).size;

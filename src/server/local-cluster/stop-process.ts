@@ -1,11 +1,11 @@
-/** Stops the processes of a node and waits until the operating system confirms it. */
+/** Stops the processes of a node and waits until they have exited. */
 
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { stillRuns, type RunningProcess } from '../pid-file.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
-/** Longest wait after SIGKILL. The kernel terminates a process immediately unless it waits for a hanging disk. */
+/** Maximum time to wait after SIGKILL. The kernel terminates a process immediately, unless the process is blocked on a hung disk. */
 const killWaitMs = 5_000;
 
 export type EndOutcome = 'not-running' | 'ended' | 'killed' | 'still-running';
@@ -15,7 +15,10 @@ export async function killNode(running: readonly RunningProcess[]): Promise<EndO
   return running.length === 0 ? 'not-running' : kill(running);
 }
 
-/** Sends SIGTERM to the first process, which stops the other processes. Processes that still run after `boundMs` get SIGKILL. */
+/**
+ * Sends SIGTERM to the main process (the first in `running`), which stops its workers. Processes that are still running after `boundMs` get
+ * SIGKILL.
+ */
 export async function stopNode(running: readonly RunningProcess[], boundMs: number): Promise<EndOutcome> {
   const [first] = running;
   if (first === undefined) return 'not-running';
