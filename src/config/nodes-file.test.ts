@@ -107,30 +107,34 @@ test('every optional field is read', () => {
 
 /** Each message must name the field, its value and the allowed values. */
 const refusals: readonly (readonly [name: string, content: string | object, message: RegExp])[] = [
-  ['no JSON', '{"nodes":', /^nodes\.json is not JSON: /],
+  ['no JSON', '{"nodes":', /^nodes\.json is not valid JSON: /],
   ['a list', '[]', /nodes\.json: the file is \[\], but must be an object with "nodes"/],
   ['null', 'null', /the file is null, but must be an object/],
   ['no nodes', { nodes: undefined }, /nodes is missing; it must be a list of 1 to 256 nodes/],
   ['an empty list of nodes', { nodes: [] }, /nodes is \[\], but must be a list of 1 to 256 nodes/],
   ['nodes as an object', { nodes: {} }, /nodes is \{\}, but must be a list/],
   ['a node as text', { nodes: ['n1'] }, /nodes\[0\] is "n1", but must be an object such as/],
-  ['an unknown field', { quorum: 2 }, /quorum is not a setting here; allowed are clusterName, nodes, /],
+  [
+    'an unknown field',
+    { quorum: 2 },
+    /quorum is not a known setting; the allowed settings are clusterName, nodes, /,
+  ],
   [
     'an unknown field of a node',
     withNode({ adr: 'x' }),
-    /nodes\[1\]\.adr is not a setting here; allowed are id, addr, /,
+    /nodes\[1\]\.adr is not a known setting; the allowed settings are id, addr, /,
   ],
   [
     'an unknown timing',
     { timing: { heartbeat: 1 } },
-    /timing\.heartbeat is not a setting here; allowed are requestTimeoutMs, /,
+    /timing\.heartbeat is not a known setting; the allowed settings are requestTimeoutMs, /,
   ],
   [
     'a field named __proto__',
     '{"nodes":[{"id":"n1","addr":"h:1"}],"n":1,"r":1,"w":1,"__proto__":{}}',
-    /__proto__ is not a setting here/,
+    /__proto__ is not a known setting/,
   ],
-  ['a field with a line break', { 'a\nb': 1 }, /\["a\\nb"\] is not a setting here/],
+  ['a field with a line break', { 'a\nb': 1 }, /\["a\\nb"\] is not a known setting/],
   ['a path as id', withNode({ id: '../x' }), /nodes\[1\]\.id is "\.\.\/x", but must be 1 to 64 letters/],
   ['an empty id', withNode({ id: '' }), /nodes\[1\]\.id is "", but must be 1 to 64 letters/],
   ['an id that is a number', withNode({ id: 2 }), /nodes\[1\]\.id is 2, but must be 1 to 64 letters/],
@@ -363,7 +367,7 @@ test('peerTls needs all of its files, and a refusal names the missing or wrong o
   assert.match(refusalOf({ peerTls: { ...files, key: '' } }), /peerTls\.key is "", but must be the path/);
   assert.match(refusalOf({ peerTls: true }), /peerTls is true, but must be an object such as/);
   assert.match(refusalOf({ peerTls: { ...files, mode: 'on' } }), /must be "required" or "optional"/);
-  assert.match(refusalOf({ peerTls: { ...files, crl: 'x' } }), /peerTls\.crl is not a setting here/);
+  assert.match(refusalOf({ peerTls: { ...files, crl: 'x' } }), /peerTls\.crl is not a known setting/);
 });
 
 test('a dot that may separate thousands is never silently taken for a decimal point', () => {

@@ -23,7 +23,7 @@ test('each mistake about users is refused with the field, its value and what is 
     [{ alice: {} }, /users\.alice is \{\}, but must have a password or a token/],
     [
       { alice: { pasword: 'a' } },
-      /users\.alice\.pasword is not a setting here; allowed are password, token, read/,
+      /users\.alice\.pasword is not a known setting; the allowed settings are password, token, read/,
     ],
     [
       { alice: { password: 'secret' } },

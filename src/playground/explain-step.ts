@@ -9,11 +9,11 @@ const steps: Readonly<Record<string, Explain>> = {
     const [n, r, w] = ['n', 'r', 'w'].map((letter) => countOf(letter, rest));
     return (
       `${nodes} nodes start. Each key lives on ${n === nodes ? 'all' : n} of them. ` +
-      `A write waits for ${w} of them, a read for ${r}${rest.includes('strict') ? ', and only owners count' : ''}.`
+      `A write waits for ${w} of them, and a read for ${r}.${rest.includes('strict') ? ' Fallback nodes do not count.' : ''}`
     );
   },
   region: ([name]) =>
-    `The same number of nodes start far away. They form the region ${name}, and replicate the first region, eu.`,
+    `A second region, ${name}, starts far away with the same number of nodes. It replicates the first region, eu.`,
   home: ([prefix, home]) =>
     home === 'any'
       ? `From now on keys with the prefix “${prefix}” are active-active: each region writes them locally.`
@@ -29,11 +29,11 @@ const steps: Readonly<Record<string, Explain>> = {
     `A client asks ${node} for “${key}”${quorumOf('r', 'answer', 'answers', rest)}.`,
   add: ([node, key, by = '', ...rest]) => {
     const least = countOf('least', rest);
-    const amount = by.startsWith('-') ? `take ${by.slice(1)} from` : `add ${by.replace('+', '')} to`;
-    return `A client asks ${node} to ${amount} “${key}”${least === undefined ? '' : `, unless less than ${least} would be left`}.`;
+    const amount = by.startsWith('-') ? `subtract ${by.slice(1)} from` : `add ${by.replace('+', '')} to`;
+    return `A client asks ${node} to ${amount} “${key}”${least === undefined ? '' : `, unless the result would be below ${least}`}.`;
   },
   cas: ([node, key, expected, value]) =>
-    `A client asks ${node} to write “${value}” under “${key}”, but only if “${expected}” is still there.`,
+    `A client asks ${node} to write “${value}” under “${key}”, but only if the current value is “${expected}”.`,
   lock: ([node, key, holder]) => `${holder} asks ${node} for the lock “${key}”, for ten seconds.`,
   both: (words) => {
     const bar = words.indexOf('|');
@@ -48,7 +48,7 @@ const steps: Readonly<Record<string, Explain>> = {
   health: ([node]) => `What does ${node} report about its own health?`,
   running: () => 'Which nodes are running?',
   kill: (nodes) =>
-    `${listOf(nodes)} ${nodes.length === 1 ? 'dies' : 'die'} without a warning. What is on disk stays.`,
+    `${listOf(nodes)} ${nodes.length === 1 ? 'dies' : 'die'} without warning. Data on disk survives.`,
   'power-loss': ([fate]) =>
     `All machines lose power at once, and data that was not fsynced is ${fate === 'tear' ? 'torn' : 'lost'}.`,
   start: (nodes) =>
@@ -86,15 +86,15 @@ export function explainStep(command: string): string {
   return isStep ? (steps[name]?.(words) ?? command) : command;
 }
 
-/** Explains an answer; empty if it needs no explanation. */
+/** Explains a step's output; empty if it needs no explanation. */
 export function explainAnswer(command: string, [answer, ...rest]: readonly string[]): string {
   if (answer === undefined || /^(?:refused|no answer)\b/.test(answer)) return '';
   const [name = ''] = wordsOf(command);
   const [, done, needed] = /: (\d+) of (\d+) /.exec(answer) ?? [];
   if (name === 'put' || name === 'delete') {
-    if (answer === 'stored') return 'Enough nodes have it on disk, so the client may rely on it.';
+    if (answer === 'stored') return 'Enough nodes have the write on disk, so the client can rely on it.';
     if (answer.startsWith('unknown'))
-      return `Only ${done} of ${needed} nodes confirmed it. It may survive or not, and the client is told so.`;
+      return `Only ${done} of ${needed} nodes confirmed the write. The write may or may not survive, so the client is told that the outcome is unknown.`;
   }
   if (
     ['add', 'cas', 'lock', 'both'].includes(name) &&
@@ -107,19 +107,19 @@ export function explainAnswer(command: string, [answer, ...rest]: readonly strin
       return done === undefined
         ? ''
         : `Only ${done} of ${needed} required nodes can answer reliably, so the read fails rather than risk a wrong result.`;
-    return 'The newest version among the nodes that answered.';
+    return 'This is the newest version among the nodes that answered.';
   }
   return '';
 }
 
-/** Explains a quorum that was chosen for one request. */
+/** Describes a per-request quorum such as `w=2`; empty if the step has none. */
 function quorumOf(letter: string, one: string, many: string, words: readonly string[]): string {
   const count = countOf(letter, words);
   if (count === undefined) return '';
   return `, and waits for ${count} ${count === '1' ? one : many}`;
 }
 
-/** `1 second` for `1s` or `+1s`. */
+/** Spells out a duration: `1s` and `+1s` become `1 second`. */
 function timeOf(text: string): string {
   const [, count = '', unit = ''] = /^[+-]?([\d.]+)([a-z]+)$/.exec(text) ?? [];
   if (unit === 'ms' && Number(count) >= 1_000) return timeOf(`${Number(count) / 1_000}s`);
@@ -127,7 +127,7 @@ function timeOf(text: string): string {
   return name === undefined ? text : `${count} ${name}${count === '1' ? '' : 's'}`;
 }
 
-/** The number in a word like `w=2`. */
+/** The value of a named argument, such as the 2 in `w=2`. */
 function countOf(name: string, words: readonly string[]): string | undefined {
   return words.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1);
 }

@@ -28,10 +28,10 @@ test('an explanation says what the answer means for the client', () => {
     explainStep('put n1 cart/1 "two apples" w=1'),
     'A client asks n1 to write “two apples” under “cart/1”, and waits for 1 copy on disk.',
   );
-  assert.match(explainAnswer('put n1 a b', ['stored']), /may rely on it/);
+  assert.match(explainAnswer('put n1 a b', ['stored']), /can rely on it/);
   assert.match(
     explainAnswer('put n1 a b', ['unknown, QUORUM_NOT_MET: 1 of 2 acknowledged']),
-    /Only 1 of 2 nodes confirmed it/,
+    /Only 1 of 2 nodes confirmed the write/,
   );
   assert.equal(explainAnswer('get n1 a', ['no answer: n1 died']), '');
   assert.equal(explainAnswer('get n1 a', []), '');

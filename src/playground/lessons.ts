@@ -1,6 +1,6 @@
 /**
- * The playground's lessons, in teaching order. Each is a story (a scripted failure scenario in src/sim/stories); this maps its file name to
- * its title. The first line of a story is its summary.
+ * The playground's lessons, in teaching order. Each lesson is a story: a scripted failure scenario in src/sim/stories, whose first line is
+ * its summary. The map's keys are story file names, and its values are lesson titles.
  */
 export const lessons: ReadonlyMap<string, string> = new Map([
   ['write-and-read', 'Quorums'],

@@ -1,11 +1,11 @@
 /**
- * The fragment of a link that describes a run: its seed, and either the name of a lesson or the steps.
+ * Encodes a playground run in a URL fragment: the seed, and either a lesson name or a list of steps.
  *
  *   #seed=7&story=partition
  *   #seed=7&steps=cluster+3+n=3+r=2+w=2;put+n1+cart/1+apples&hash=0123456789abcdef
  *
- * Browsers never send a fragment to a server. The trace hash comes last, so its presence shows that the link was not truncated.
- * After the replay, an equal hash shows that the original run was reproduced exactly.
+ * Browsers never send a fragment to a server. The trace hash comes last, so its presence shows that the link was not truncated. After a
+ * replay, a matching hash shows that the original run was reproduced exactly.
  */
 
 import { StoreError } from '../core/errors.ts';
@@ -16,11 +16,11 @@ export interface SharedRun {
   /** The name of a built-in lesson (a `.story` file). */
   readonly story?: string;
   readonly steps?: readonly string[];
-  /** The trace hash after the steps; undefined for a built-in lesson. */
+  /** The hash of the simulator's trace after the last step; undefined for a built-in lesson. */
   readonly traceHash?: string;
 }
 
-/** Maximum length of a link; browsers and chat programs handle this length. */
+/** Maximum length of a link, chosen so that browsers and chat programs can handle it. */
 export const linkLengthMax = 8_000;
 const stepsMax = 500;
 
@@ -30,8 +30,8 @@ export function formatRunLink({ seed, story, steps = [], traceHash }: SharedRun)
 }
 
 /**
- * Reads a fragment, or a whole link. Undefined if there is no fragment. Throws `BAD_REQUEST` with a message for the reader if the fragment
- * is invalid.
+ * Parses a URL fragment or a whole link. Returns undefined if there is no fragment. Throws `BAD_REQUEST` with a user-facing message if the
+ * fragment is invalid.
  */
 export function parseRunLink(link: string): SharedRun | undefined {
   const fragment = link.slice(link.indexOf('#') + 1).trim();
@@ -46,16 +46,16 @@ export function parseRunLink(link: string): SharedRun | undefined {
   const seedText = fields.get('seed') ?? '7';
   const seed = Number(seedText);
   if (!/^\d{1,10}$/.test(seedText) || seed > seedMax)
-    throw damaged('its seed is not a number up to 4294967295');
+    throw damaged('its seed must be an integer from 0 to 4294967295');
   const story = fields.get('story');
   if (story !== undefined) {
-    if (!/^[a-z-]{1,40}$/.test(story)) throw damaged('it names no lesson');
+    if (!/^[a-z-]{1,40}$/.test(story)) throw damaged('its lesson name is malformed');
     return { seed, story };
   }
   const steps = fields.get('steps');
-  if (steps === undefined) throw damaged('it names neither a lesson nor steps');
+  if (steps === undefined) throw damaged('it contains neither a lesson nor steps');
   const traceHash = fields.get('hash');
-  if (traceHash === undefined || !/^[0-9a-f]{16}$/.test(traceHash)) throw damaged('its end is missing');
+  if (traceHash === undefined || !/^[0-9a-f]{16}$/.test(traceHash)) throw damaged('it is truncated');
   const texts = steps.split(';').map(unescaped);
   if (texts.length > stepsMax) throw damaged(`it has more than ${stepsMax} steps`);
   return { seed, steps: texts, traceHash };
@@ -65,7 +65,10 @@ function escaped(step: string): string {
   return encodeURIComponent(step).replaceAll(/%(?:20|2F|3A|3D)|'/g, (code) => otherForms[code] ?? code);
 }
 
-/** Shorter forms that a fragment allows. An apostrophe stays encoded, since it would end the quotes around a link in a shell. */
+/**
+ * Overrides for `encodeURIComponent`: shorter forms that are valid in a fragment. An apostrophe is percent-encoded, since it would end a
+ * quoted link in a shell.
+ */
 const otherForms: Readonly<Record<string, string>> = {
   '%20': '+',
   '%2F': '/',
@@ -81,7 +84,7 @@ function unescaped(text: string): string {
   } catch {
     throw damaged('it contains an invalid escape sequence');
   }
-  // A step is one line of a story.
+  // A step must be a single, non-empty line.
   if (step.trim() === '' || /[\p{Cc}\u2028\u2029]/u.test(step))
     throw damaged('a step is empty or contains a control character');
   return step;

@@ -1,22 +1,22 @@
 /** The report that the simulator's worker sends to the page after each step. It is plain data, so that `postMessage` can copy it. */
 
-/** The purpose of a message between two nodes, in the detail that the page shows. */
+/** The purpose of a message between two nodes, as the page shows it. */
 export type Purpose =
   /** A write sent to a replica. */
   | 'write'
   /** A write sent to a fallback node, which keeps it as a hint for an unreachable replica. */
   | 'hint'
-  /** A hint that is handed over to its replica (hinted handoff). */
+  /** A hint delivered to its target replica (hinted handoff). */
   | 'handoff'
-  /** A newer version for a node that had answered a read with an older one (read repair). */
+  /** A newer version, sent to a replica that answered a read with stale data (read repair). */
   | 'repair'
-  /** A read asks for a key. */
+  /** A read request sent to a replica. */
   | 'read'
-  /** A record that a node fetches because anti-entropy found it missing there. */
+  /** A missing record that a node fetches during anti-entropy. */
   | 'fetch'
   /** A Paxos prepare, or a fast-path accept: asks a replica to vote for an atomic update. */
   | 'claim'
-  /** A replica's vote for an atomic update, or its rejection because it has promised another ballot. */
+  /** A replica's vote for an atomic update. `veto` is a rejection by a replica that has promised another ballot. */
   | 'vote'
   | 'veto'
   | 'answer';
@@ -25,7 +25,7 @@ export interface Flight {
   readonly from: string;
   readonly to: string;
   readonly purpose: Purpose;
-  /** Whether the network lost it. */
+  /** Whether the network dropped the message. */
   readonly isLost: boolean;
 }
 
@@ -35,7 +35,7 @@ export interface Scene {
   readonly micros: number;
   readonly sentence: string;
   readonly flights: readonly Flight[];
-  /** Copies that nodes have made durable; a value is undefined for a tombstone. */
+  /** The writes that became durable in this scene. `value` is undefined for a tombstone. */
   readonly stored: readonly {
     readonly node: string;
     readonly key: string;
@@ -55,18 +55,18 @@ export interface Copy {
 export interface NodeView {
   readonly id: string;
   readonly state: 'up' | 'paused' | 'down';
-  /** Its copies when it was last up. */
+  /** The node's copies of keys. For a node that is down, the copies that it had when it was last up. */
   readonly copies: readonly Copy[];
-  /** The number of hints that it keeps for each other node. */
+  /** The number of hints that this node stores for each target node. */
   readonly hints: readonly { readonly target: string; readonly count: number }[];
 }
 
 /** The nodes of a region, which the page shows as a ring. */
 export interface RingView {
-  /** Empty if there is a single region. */
+  /** The region's name; empty if there is only one region. */
   readonly region: string;
   readonly nodes: readonly string[];
-  /** The first owner of each partition, in the order of the ring. */
+  /** The primary replica of each partition, in ring order. */
   readonly firstOwners: readonly string[];
 }
 
@@ -86,6 +86,6 @@ export interface RunReport {
   readonly key: string | undefined;
   readonly partition: number | undefined;
   readonly micros: number;
-  /** Equal for all runs with the same seed and steps. */
+  /** The hash of the simulator's trace. It is the same for all runs with the same seed and steps. */
   readonly traceHash: string;
 }

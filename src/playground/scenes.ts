@@ -2,8 +2,8 @@
  * Turns a simulator trace into scenes, the frames of the playground's animation. Selects the messages worth showing, groups them, and
  * writes a caption for each group.
  *
- * The messages of a scene don't depend on each other: a message that a node sends after receiving another message belongs to a later scene.
- * Heartbeats, gossip of tombstone GC watermarks, and anti-entropy rounds that find no difference are left out.
+ * The messages within a scene are causally independent: if a node receives one message and then sends another, the second belongs to a
+ * later scene. Heartbeats, gossip about tombstone GC watermarks, and anti-entropy rounds that find no difference are left out.
  */
 
 import type { Flight, Purpose, Scene } from './run-report.ts';
@@ -19,7 +19,7 @@ export interface TraceLine {
   readonly id?: string;
   readonly request?: string;
   readonly reply?: string;
-  /** Number of prepares that a replica has refused. */
+  /** The number of Paxos prepares that the replica rejected. */
   readonly refused?: number;
   readonly path?: string;
   readonly hintFor?: string;
@@ -29,12 +29,12 @@ export interface TraceLine {
   readonly value?: string;
 }
 
-/** After this much silence, a message is not considered an effect of earlier messages. */
+/** After an idle gap of this length, the next event starts a new scene. */
 const silenceMicros = 20_000;
 
 export function scenesOf(lines: readonly TraceLine[]): Scene[] {
   const shots = new Shots();
-  /** The purposes of shown requests, whose replies are shown too. */
+  /** The purpose of each request shown so far, so that its reply can be shown too. */
   const asked = new Map<string, Purpose>();
   for (const line of lines) {
     const { from = '', to = '', id } = line;
@@ -73,7 +73,7 @@ class Shots {
   #first = 0;
   #lastMicros = 0;
 
-  /** The shot for a node's current action. `message` is the name of the message that it sends. */
+  /** Returns the shot to which a node's current action belongs. If the action sends a message, `message` identifies it. */
   at(node: string, micros: number, message?: string): Shot {
     if (micros - this.#lastMicros > silenceMicros) this.#first = this.#shots.length;
     this.#lastMicros = micros;
@@ -87,12 +87,12 @@ class Shots {
   }
 
   scenes(): Scene[] {
-    // Shots without a caption contain only acknowledgements of earlier shots.
+    // A shot without a caption contains only acknowledgements of earlier writes, and is dropped.
     return this.#shots.map((shot) => shot.scene()).filter(({ sentence }) => sentence !== '');
   }
 }
 
-/** A sentence about one node. Sentences with the same name become one sentence about all their nodes. */
+/** A caption sentence about one node. Clauses with the same `name` are merged into one sentence that lists all their nodes. */
 interface Clause {
   readonly name: string;
   readonly subject: string;
@@ -130,7 +130,7 @@ function purposeOf(
   { request, reply, refused, path, hintFor }: TraceLine,
   answered: Purpose | undefined,
 ): Purpose | undefined {
-  // On the fast path one message is both prepare and accept. A replica that accepts it votes for it.
+  // On the Paxos fast path, one message serves as both prepare and accept, so a successful reply is a vote.
   if (reply !== undefined && answered === 'claim') return refused === undefined ? 'vote' : 'veto';
   if (request === 'claim' || path === 'change') return 'claim';
   if (reply === 'records') return 'fetch';
@@ -158,12 +158,12 @@ function clauseOfMessage(
     case 'hint':
       return {
         name: `hint ${from} ${hintFor}`,
-        sentence: (from, to) => `${from} asks ${to} to keep the write for ${hintFor}.`,
+        sentence: (from, to) => `${from} asks ${to} to store the write as a hint for ${hintFor}.`,
       };
     case 'handoff':
       return {
         name: `handoff ${from}`,
-        sentence: (from, to) => `Hinted handoff: ${from} replays the write that it kept to ${to}.`,
+        sentence: (from, to) => `Hinted handoff: ${from} delivers the stored write to ${to}.`,
       };
     case 'repair':
       return {
@@ -175,7 +175,7 @@ function clauseOfMessage(
     case 'fetch':
       return {
         name: `fetch ${to}`,
-        sentence: (from, to) => `Anti-entropy: ${to} differs from ${from} and fetches its versions.`,
+        sentence: (from, to) => `Anti-entropy: ${to} finds a difference and fetches versions from ${from}.`,
       };
     case 'claim':
       return {
@@ -218,7 +218,7 @@ function clauseOfNode({ kind, node: subject = '', event, text = '' }: TraceLine)
   };
 }
 
-/** `n1, n2 and n3`. */
+/** Formats names as `n1, n2 and n3`. */
 function listOf(names: ReadonlySet<string>): string {
   const each = [...names].sort();
   const last = each.pop() ?? '';

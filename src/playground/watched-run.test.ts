@@ -42,7 +42,7 @@ test('watching a run does not change it, and shows hints, handoff and tombstones
   );
   assert.match(
     sentencesOf(reports.get('start n3')),
-    /Hinted handoff: n1 replays the write that it kept to n2 and n3\./,
+    /Hinted handoff: n1 delivers the stored write to n2 and n3\./,
   );
 });
 
@@ -55,7 +55,10 @@ test('a partition, read repair and anti-entropy are shown', async () => {
   ]);
   assert.match(sentencesOf(reports.get('sleep 50ms')), /Messages from n1 to n4 and n5 are lost\./);
   assert.match(sentencesOf(reports.get('get n3 cart/1')), /Read repair: n3 sends the newer version to n5\./);
-  assert.match(sentencesOf(reports.get('sleep 1s')), /Anti-entropy: n4 differs from n5/);
+  assert.match(
+    sentencesOf(reports.get('sleep 1s')),
+    /Anti-entropy: n4 finds a difference and fetches versions from n5/,
+  );
 });
 
 test('one of two buyers gets the last apple, by the votes of the replicas', async () => {

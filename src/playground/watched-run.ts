@@ -18,14 +18,14 @@ import { wordsOf } from '../sim/stories/story-script.ts';
 import type { Copy, NodeView, RunReport } from './run-report.ts';
 import { scenesOf, type TraceLine } from './scenes.ts';
 
-/** For each command, the index of the word that is its key. */
+/** For each command, the position of its key argument. */
 const keyPositions = new Map([
   ...['put', 'begin-put', 'delete', 'get', 'add', 'cas', 'lock'].map((name) => [name, 2] as const),
   ['both', 3],
   ...['held', 'owners'].map((name) => [name, 1] as const),
 ]);
 
-/** A copy of which only the timestamp is known. */
+/** A node's copy of a key, with its timestamp but without its value. */
 interface DatedCopy {
   readonly key: string;
   readonly time: string;
@@ -37,11 +37,11 @@ export class WatchedRun {
   #lines: TraceLine[] = [];
   /** The keys that steps have used, most recent last. */
   readonly #keys = new Set<string>();
-  /** The value of each version by key and time; undefined for a tombstone. */
+  /** The value of each version, keyed by timestamp and key; undefined for a tombstone. */
   readonly #values = new Map<string, string | undefined>();
-  /** Virtual time at which each version was first stored, by key and time. */
+  /** The virtual time at which each version was first stored, keyed like `#values`. */
   readonly #storedMicros = new Map<string, number>();
-  /** The copies of each node when it was last up. */
+  /** The copies that each node had when it was last up. */
   readonly #held = new Map<string, readonly DatedCopy[]>();
 
   constructor(options: { readonly seed: number; readonly turn: LoopTurn }) {
@@ -55,7 +55,7 @@ export class WatchedRun {
     this.#cluster = new StoryCluster(this.#run.world);
   }
 
-  /** Plays a step. An impossible step is reported, and changes nothing else. */
+  /** Executes a step. If it cannot be executed, the report contains the error and the cluster is unchanged. */
   async step(command: string): Promise<RunReport> {
     const words = wordsOf(command);
     const [name = '', ...ids] = words;
@@ -73,7 +73,7 @@ export class WatchedRun {
     } catch (error) {
       problem = errorMessageOf(error);
     }
-    // Starting nodes exchange only handshakes, which are not shown.
+    // While the cluster starts, nodes exchange only handshakes, which are not shown.
     const scenes = name === 'cluster' ? [] : scenesOf(this.#lines);
     return { answer, problem, scenes, ...this.#look() };
   }
@@ -107,7 +107,7 @@ export class WatchedRun {
     };
   }
 
-  /** The longest time for which a region has lacked the newest version of a used key. */
+  /** The replication lag: the age of the oldest update that some region still lacks, among the keys used so far. */
   #behindMs(regions: StoryCluster['regions']): number {
     const copies = regions.map(([, { nodes }]) => nodes.flatMap(({ id }) => this.#held.get(id) ?? []));
     const all = copies.flat();
@@ -146,7 +146,7 @@ export class WatchedRun {
     }));
   }
 
-  /** Reads only the index, which is synchronous. */
+  /** Lists a node's copies of the keys used so far. Reads only the in-memory index, so it is synchronous. */
   #copiesOf({ store }: SimNode): DatedCopy[] {
     const keys = [...this.#keys];
     const tokens: number[] = [];

@@ -1,8 +1,8 @@
 /**
- * The Web Worker of the playground: one run of the simulator.
+ * The playground's Web Worker, which executes one simulator run.
  *
- * The first message is the seed, and each later message is a step, which is answered with a `RunReport`. The page stops a run by
- * terminating the worker.
+ * The first message from the page is the seed. Each later message is a step to execute, and the worker replies with a `RunReport`. The page
+ * stops a run by terminating the worker.
  */
 
 import { armAlarm } from '../sim/kernel/alarm.ts';
@@ -22,7 +22,7 @@ let resume = (): void => undefined;
 port2.addEventListener('message', () => resume());
 port2.start();
 
-/** A `MessageChannel` is the fastest way to yield to a browser's event loop. */
+/** Yields to the browser's event loop. A `MessageChannel` is the fastest way to do so. */
 function turn(): Promise<void> {
   return new Promise((resolve) => {
     resume = resolve;
@@ -31,7 +31,7 @@ function turn(): Promise<void> {
 }
 
 let run: WatchedRun | undefined;
-/** Steps are carried out one after the other. */
+/** The tail of a promise chain that executes steps sequentially. */
 let last = Promise.resolve();
 
 self.addEventListener('message', ({ data }) => {
@@ -39,7 +39,7 @@ self.addEventListener('message', ({ data }) => {
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a worker is no window
   else last = last.then(async () => self.postMessage(await run?.step(String(data))));
 });
-// The page receives this as an error of the worker.
+// Rethrow, so that the page receives an `error` event from the worker.
 self.addEventListener('unhandledrejection', ({ reason }) => {
   throw reason;
 });

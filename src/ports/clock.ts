@@ -1,23 +1,23 @@
 /**
- * Time, as a port: core, storage and replica code reads the clock and waits only through it.
- * The simulator gives each node its own clock, which drifts and jumps.
+ * The clock interface. Core, storage and replica code uses it for all time readings and timers, so that the simulator can give each node
+ * its own clock, which drifts and jumps.
  */
 
 /** Cancels a timer; calling it again, or after the timer fired, does nothing. */
 export type CancelTimer = () => void;
 
 export interface Clock {
-  /** Wall clock in milliseconds since the Unix epoch, an integer. May jump either way. */
+  /** Wall-clock time in whole milliseconds since the Unix epoch. May jump forwards or backwards. */
   wallNow(): number;
-  /** Milliseconds of a clock that never jumps, with a fraction. Only differences between readings have a meaning. */
+  /** Monotonic time in fractional milliseconds. Only differences between readings are meaningful. */
   monotonicNow(): number;
   /** Calls `callback` once, after at least `delayMs`. */
   startTimer(delayMs: number, callback: () => void): CancelTimer;
-  /** Calls `callback` in a later tick of the event loop, after everything that this tick has queued. */
+  /** Calls `callback` in a later tick of the event loop, after all callbacks queued in the current tick. */
   nextTurn(callback: () => void): void;
 }
 
-/** Resolves after at least `delayMs`, or at once when `signal` aborts. Never rejects. */
+/** Resolves after at least `delayMs`, or as soon as `signal` aborts. Never rejects. */
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted === true) return resolve();
@@ -33,7 +33,7 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   });
 }
 
-/** Lets other events run. Long work calls it every few milliseconds. */
+/** Yields to the event loop. Long-running tasks call this every few milliseconds. */
 export function nextTurn(clock: Pick<Clock, 'nextTurn'>): Promise<void> {
   return new Promise((resolve) => clock.nextTurn(resolve));
 }

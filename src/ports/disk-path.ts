@@ -1,7 +1,8 @@
 /**
- * Paths of the disk port: relative to the data directory, with `/` between the parts, and always inside it.
+ * Validates the paths passed to the `Disk` interface. A path is relative to the data directory, uses `/` as its separator, and must stay
+ * inside that directory.
  *
- * The check reads only the text. Real and simulated disks share it, so both refuse the same paths.
+ * The check is purely lexical. Real and simulated disks share it, so both reject the same paths.
  */
 
 import { StoreError } from '../core/errors.ts';
@@ -12,13 +13,13 @@ const pathLengthMax = 1024;
 /** Returns the path unchanged, or throws `BAD_REQUEST`. The empty path is the data directory itself. */
 export function checkDiskPath(path: string): string {
   if (path === '') return path;
-  // A NUL ends the name early in C, and backslashes and drive letters have a meaning on Windows.
+  // A NUL truncates the path in C, and backslashes and drive letters are special on Windows.
   const isPlain = path.length <= pathLengthMax && /^[\x20-\x7e]+$/.test(path) && !/[\\:]/.test(path);
   if (!isPlain || path.split('/').some((part) => part === '' || part === '.' || part === '..')) {
     throw new StoreError(
       'BAD_REQUEST',
       `${JSON.stringify(path.slice(0, 100))} is not a path inside the data directory: use printable ASCII ` +
-        'parts with "/" between them; no part may be empty, "." or ".."',
+        'names separated by "/"; no name may be empty, "." or ".."',
     );
   }
   return path;

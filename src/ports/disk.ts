@@ -1,14 +1,13 @@
 /**
- * The disk, as a port: only the operations that the log engine needs.
+ * The disk interface. It has only the operations that the storage engine needs.
  *
- * Durability follows POSIX: written bytes are durable after `DiskFile.sync`; a name that was created,
- * renamed, linked or removed is durable after `Disk.syncDirectory` of its folder.
- * After a failed fsync any part of the data may be on the disk, and the fsync must not be retried.
+ * Durability follows POSIX: written bytes are durable after `DiskFile.sync`. Creating, renaming, linking or removing a file is durable
+ * after `Disk.syncDirectory` of its folder. After a failed fsync any part of the data may be on the disk, and the fsync must not be
+ * retried.
  *
- * Paths are relative to the data directory, with `/`. Every failure is a `StoreError`:
- * `DISK_FULL` (no space, quota, file size limit), `DISK_READ_FAILED`, `DISK_WRITE_FAILED`,
- * `DISK_SYNC_FAILED`, `DISK_NOT_FOUND`, `DIRECTORY_LOCKED`, `BAD_REQUEST` (a path outside the data
- * directory, see `disk-path.ts`). Its message names file and offset.
+ * Paths are relative to the data directory, with `/` as the separator. Every failure is a `StoreError`: `DISK_FULL` (no space, quota, file
+ * size limit), `DISK_READ_FAILED`, `DISK_WRITE_FAILED`, `DISK_SYNC_FAILED`, `DISK_NOT_FOUND`, `DIRECTORY_LOCKED`, `BAD_REQUEST` (a path
+ * outside the data directory, see `disk-path.ts`). The error message includes the file and offset.
  */
 
 export interface DiskEntry {
@@ -20,24 +19,24 @@ export interface DiskFile {
   readonly path: string;
   /** Current length in bytes. */
   size(): Promise<number>;
-  /** Whether the file has another hard link, for example in a backup, which a write would change too. */
+  /** Whether the file has another hard link, for example from a backup. Writing to it would then change the backup too. */
   isShared(): Promise<boolean>;
   /**
    * Reads `target.length` bytes at `position` into `target`, or fewer at the end of the file. Resolves to
    * the number of bytes read.
    */
   read(target: Uint8Array, position: number): Promise<number>;
-  /** Reads synchronously: for small reads that the page cache most likely holds. */
+  /** Synchronous version of `read`, meant for small reads that are likely to hit the page cache. */
   readSync(target: Uint8Array, position: number): number;
   /**
-   * Writes all of `chunks`, one after the other, at `position`. The caller must not change them before the
-   * promise settles. After a rejection any part of the chunks may be in the file.
+   * Writes all `chunks` contiguously, starting at `position`. The caller must not modify them until the promise settles. If the write
+   * fails, any part of the data may have reached the file.
    */
   write(chunks: readonly Uint8Array[], position: number): Promise<void>;
   /** Makes the content and length of this file durable (fsync). */
   sync(): Promise<void>;
   truncate(length: number): Promise<void>;
-  /** Later reads and writes fail; closing again does nothing. */
+  /** Closes the file; later reads and writes fail. Idempotent. */
   close(): Promise<void>;
 }
 
@@ -46,21 +45,21 @@ export type ReleaseLock = () => Promise<void>;
 
 export interface Disk {
   /**
-   * Locks the data directory for this process and creates it if missing. Throws `DIRECTORY_LOCKED`, naming
-   * the holder.
+   * Locks the data directory for this process, creating the directory if it is missing. If it is already locked, throws `DIRECTORY_LOCKED`
+   * with a message that identifies the lock holder.
    */
   lock(): Promise<ReleaseLock>;
-  /** Creates a folder and its parents; existing ones are fine. */
+  /** Creates a folder and any missing parents. Succeeds if the folder already exists. */
   makeDirectory(path: string): Promise<void>;
-  /** Entries of a folder in no particular order; empty when it does not exist. */
+  /** Lists a folder in no particular order. Returns an empty list if the folder does not exist. */
   list(path: string): Promise<readonly DiskEntry[]>;
   /** `create` opens an empty file for reading and writing, truncating any existing file. The other modes require an existing file. */
   open(path: string, mode: 'create' | 'readwrite' | 'read'): Promise<DiskFile>;
-  /** Replaces `to` if it exists, atomically. */
+  /** Renames a file, atomically replacing `to` if it exists. */
   rename(from: string, to: string): Promise<void>;
   /** Creates a hard link. Backups use it. */
   link(from: string, to: string): Promise<void>;
-  /** Removes a file; a missing one is fine. */
+  /** Removes a file. Succeeds if the file does not exist. */
   remove(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
 }

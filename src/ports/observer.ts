@@ -1,8 +1,8 @@
 /**
- * Log and metrics, as a port.
+ * The interface for logging and metrics.
  *
- * Every log entry has an event name, a sentence for people, and fields for machines. Counters only grow.
- * Gauges are read on request, so they need no port.
+ * Every log entry has an event name, a human-readable message, and structured fields. Counters only increase. Gauges are read on demand, so
+ * they are not part of this interface.
  */
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -11,7 +11,7 @@ export type LogFields = Readonly<Record<string, string | number | boolean | unde
 export interface Observer {
   /** `event` is a stable dotted name such as `log.quarantined`. `message` tells the operator what to do. */
   log(level: LogLevel, event: string, message: string, fields?: LogFields): void;
-  /** Adds to the counter of that name, e.g. `puts.acknowledged`. */
+  /** Increments the named counter, such as `puts.acknowledged`. */
   count(counter: string, by?: number): void;
 }
 

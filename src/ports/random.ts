@@ -1,15 +1,16 @@
 import { assert } from '../core/errors.ts';
 
-/** Randomness, as a port. The simulator seeds it, so that one seed always gives the same history. */
+/** The source of randomness. The simulator seeds it, so that the same seed always produces the same history. */
 export interface Random {
   /**
-   * An integer in [0, bound). `bound` is an integer up to 2^32, so measured times, which have fractions, must be rounded first.
+   * Returns an integer in [0, bound). `bound` must be an integer from 1 to 2^32, so round fractional values, such as measured durations,
+   * first.
    */
   below(bound: number): number;
 }
 
-/** Each implementation checks its bound, so that simulations find wrong ones. */
+/** Asserts that `bound` is valid. Every implementation of `Random` calls this, so that simulations catch invalid bounds too. */
 export function checkBound(bound: number): void {
   const isRight = Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32;
-  assert(isRight, `bound ${bound} is not an integer from 1 to 2^32`);
+  assert(isRight, `the bound must be an integer from 1 to 2^32, but is ${bound}`);
 }

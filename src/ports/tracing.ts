@@ -1,7 +1,8 @@
 /**
- * Distributed tracing, as a port: spans record the duration of each part of a client's request.
+ * The interface for distributed tracing. Spans record the duration of each part of a client's request.
  *
- * Other processes know a span by its `traceparent` (W3C Trace Context), which only the port parses.
+ * A span is propagated to other processes as a `traceparent` string (W3C Trace Context). Only the implementation of this interface parses
+ * that string.
  */
 
 export type SpanFields = Readonly<Record<string, string | number>>;
@@ -10,14 +11,14 @@ export interface Span {
   readonly traceparent: string;
   /** Starts a child span for an RPC to another node. */
   ask(name: string, fields?: SpanFields): Span;
-  /** `problem` is the reason of a failure. */
+  /** Ends the span. If the operation failed, `problem` is the reason. */
   end(result?: { readonly fields?: SpanFields; readonly problem?: string | undefined }): void;
 }
 
 export interface Tracing {
   /**
-   * Starts the span of a request from a client or another node, as a child of the caller's span if it
-   * names one. Undefined if the request is not traced.
+   * Starts a span for an incoming request from a client or another node. `options.of` is the `traceparent` of the parent span, if the
+   * request has one. Returns undefined if the request is not traced.
    */
   answer(
     name: string,

@@ -1,14 +1,14 @@
 /**
- * Messages between nodes, as a port. Frames are opaque bytes; `protocol/` gives them their meaning.
+ * The interface for messaging between nodes. The transport treats frames as opaque bytes; `protocol/` defines their format.
  *
  * A healthy connection delivers each frame at most once and in order, except that smaller frames may overtake a frame larger than
- * `limits.peerPieceBytes`. Frames may get lost, and the simulator also duplicates and reorders them.
+ * `limits.peerPieceBytes`. Frames may be lost, and the simulator also duplicates and reorders them.
  *
- * The transport keeps one connection per peer and reconnects automatically, with jittered backoff. It reports a peer as connected
- * after the handshake, which compares the cluster's name, id and initial placement table, and checks the incarnations of both ends.
+ * The transport keeps one connection per peer and reconnects automatically, with jittered backoff. It reports a peer as connected after the
+ * handshake, which compares the cluster's name, id and initial placement table, and checks the incarnations of both ends.
  *
- * A life is one run of a node's process, identified by an incarnation number and a random nonce. The cluster record is the cluster's
- * configuration (members, partition owners and settings), chosen by consensus.
+ * An incarnation (`life` in identifiers) is one run of a node's process, identified by a number and a random nonce. The cluster record is
+ * the cluster's configuration (members, partition owners and settings), chosen by consensus.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -16,8 +16,8 @@ import type { LoggedLife, NodeLife } from '../core/node-life.ts';
 import type { ClusterRecord, RecordHead } from '../core/ring/cluster-record.ts';
 
 /**
- * The peer at the other end, as named in its handshake. Every start has a new incarnation, which
- * invalidates replies to earlier incarnations.
+ * The identity that a peer presented in its handshake. A node gets a new incarnation at every start, and replies addressed to its earlier
+ * incarnations are then invalid.
  */
 export interface PeerIdentity extends NodeLife {
   readonly id: NodeId;
@@ -28,58 +28,58 @@ export interface PeerIdentity extends NodeLife {
   readonly founding?: number;
 }
 
-/** A node's own part of the handshake. Its log position is from the start of this incarnation. */
+/** The identity that a node sends in the handshake, with its log position at the start of this incarnation. */
 export interface Introduction extends PeerIdentity, LoggedLife {}
 
-/** Refuses an incarnation, because another known incarnation of the same node is at least as new, or had a longer log. */
+/** The reason for rejecting a peer's incarnation: another known incarnation of the same node is at least as new, or had a longer log. */
 export interface LifeRefusal {
   /** `ID_IN_USE`: the known incarnation is still connected to the refusing node, and was heard from recently. */
   readonly code: 'ROLLED_BACK' | 'ID_IN_USE';
   readonly known: NodeLife;
 }
 
-/** The cluster id of a peer, with the facts by which a node without an id decides whether to adopt it. */
+/** A peer's cluster id, with the information that a node without a cluster id needs to decide whether to adopt it. */
 export interface ClusterOffer {
   readonly clusterId: string;
-  /** The generation of the peer's disk. */
+  /** The generation id of the peer's data directory. */
   readonly disk: string;
-  /** Whether the peer says that it has seen the receiving node before, with its current disk. */
+  /** Whether the peer has seen the receiving node before, with the disk generation that the receiver has now. */
   readonly hasMet: boolean;
 }
 
-/** The cluster id of this node. Both ends compare ids before anything else. */
+/** Manages this node's cluster id. The handshake compares cluster ids before anything else. */
 export interface ClusterAdmission {
   readonly id: string | undefined;
   /** Whether this node has seen the peer before, with the same disk generation. */
   hasMet(peer: Introduction): boolean;
   /**
-   * Called when a member presents its cluster id, on a connection that the member dialled (`inbound`) or that this node dialled.
-   * Returns true if this node had no id and adopts the offered id. The transport must then close its connections, which were made
+   * Called when a member presents its cluster id. `direction` is `inbound` if that member opened the connection. Returns true if this node
+   * had no cluster id and has adopted the offered id. The transport must then close its existing connections, because they were established
    * without an id.
    */
   consider(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean;
 }
 
 /**
- * Decides which incarnations of peers may connect, and learns whether peers accept this node's incarnation. Both
- * ends check before a connection opens; a connection carries frames only if both accept it.
+ * Decides which incarnations of peers may connect, and is notified of whether peers accept this node's incarnation. Both ends run the check
+ * during the handshake, and a connection carries frames only if both accept it.
  */
 export interface Admission {
-  /** Without it, this node has no cluster id and adopts none. */
+  /** If this is undefined, the node has no cluster id and never adopts one. */
   readonly cluster?: ClusterAdmission | undefined;
   /**
-   * The reason to refuse `peer`, or undefined to admit it. `isPresent` returns whether an incarnation is connected here
-   * and was heard recently.
+   * Returns the reason to refuse `peer`, or undefined to admit it. `isPresent` returns whether an incarnation is connected to this node and
+   * was heard from recently.
    */
   judge(peer: Introduction, isPresent: (known: NodeLife) => boolean): LifeRefusal | undefined;
   /**
-   * Persists the incarnation of an admitted peer. The connection opens when the promise resolves; it
-   * never rejects. Undefined if the incarnation is already stored.
+   * Persists the incarnation of an admitted peer. The connection opens when the promise resolves. The promise never rejects. Returns
+   * undefined if the incarnation is already stored.
    */
   remember(peer: Introduction): Promise<void> | undefined;
-  /** A connection to the peer has opened: the peer accepted this node's incarnation as the latest. */
+  /** Called when a connection opens, which means that the peer accepted this node's incarnation as the latest. */
   welcomedBy(peer: NodeId): void;
-  /** The peer refused this node's incarnation. This may be called at every attempt to connect. */
+  /** Called when the peer refuses this node's incarnation, possibly on every connection attempt. */
   refusedBy(peer: NodeId, refusal: LifeRefusal): void;
 }
 
@@ -89,18 +89,19 @@ export interface TransportHandler {
   onConnected(peer: PeerIdentity): void;
   onDisconnected(peer: PeerIdentity, reason: string): void;
   /**
-   * A peer refuses this node as unknown. It reports the version of its cluster record, or the version in
-   * which it dropped this node's region. This may be called at every attempt to connect.
+   * Called when a peer refuses this node as unknown, possibly on every connection attempt. `recordVersion` is the version of the peer's
+   * cluster record or, if the peer has removed this node's region, the version that removed it.
    */
   onUnknown(by: NodeId, recordVersion: number): void;
   /**
-   * For how long a peer has been silent since it was probed; 0 if it was not. In a large cluster a healthy connection may be idle for
-   * many seconds, so only such silence shows that it is dead. Without this method, any silence counts.
+   * How long the peer has left a probe unanswered; 0 if no probe is outstanding. In a large cluster a healthy connection may be idle for
+   * many seconds, so only an unanswered probe shows that the connection is dead. If this method is absent, any long silence counts as a
+   * failure.
    */
   unansweredMs?(peer: PeerIdentity): number;
 }
 
-/** Another member or a node of another region, and its address for peers. */
+/** A peer's id and its internode address. The peer may belong to this region or another. */
 export interface PeerPlace {
   readonly id: NodeId;
   /** `host:port` */
@@ -116,21 +117,22 @@ export interface Transport {
   /** Starts connecting to every other member and accepting their connections. */
   start(handler: TransportHandler): Promise<void>;
   /**
-   * Sets the peers, and closes connections to former peers. Only members, and nodes that have since joined
-   * another region, are admitted. `record` is the cluster record that lists the members: unknown nodes are
-   * told its version, and all nodes must support its compatibility level.
+   * Replaces the set of peers, and closes connections to former peers. Only members, and nodes that have newly joined another region, may
+   * connect. `record` is the cluster record that lists the members. Its version is sent to unknown nodes when they are refused, and all
+   * nodes must support its compatibility level.
    */
   setPeers(peers: readonly PeerPlace[], record: PeersRecord): void;
   /**
-   * Queues one frame. The frames of one event loop tick are sent in one write, except large frames, which may be overtaken. Never
-   * blocks, never throws. Returns false if the frame was dropped, because the peer is not connected or its queue is full.
+   * Queues one frame. All frames queued in one event loop tick are sent in a single write, except large frames, which may be overtaken.
+   * Never blocks or throws. Returns false if the frame was dropped because the peer is not connected or its queue is full.
    *
-   * `tail` holds the end of the frame if it is in separate memory, which saves copying a large value. Neither part may change afterwards.
+   * If `tail` is given, it is sent as the rest of the frame, which avoids copying a large value. The caller must not modify either buffer
+   * afterwards.
    */
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean;
   /**
-   * Runs `work`, then sends the queued frames immediately. For the last work of a tick, whose frames
-   * would otherwise wait for the end of the next tick.
+   * Runs `work`, then sends the queued frames immediately. Use it for work that runs at the end of a tick, whose frames would otherwise
+   * wait until the end of the next tick.
    */
   flushAfter(work: () => void): void;
   isConnected(peer: NodeId): boolean;
@@ -139,8 +141,8 @@ export interface Transport {
    */
   levelWith(peer: NodeId): number | undefined;
   /**
-   * Sends the queued frames that can leave quickly, then closes all connections. From now on the handler is
-   * not called any more, not even for closed connections.
+   * Flushes the queued frames that can be sent quickly, then closes all connections. The handler receives no further calls, not even
+   * `onDisconnected`.
    */
   stop(): Promise<void>;
 }

@@ -1,24 +1,24 @@
 /**
- * Addresses as `host:port`, for connections between nodes and for `--listen`.
+ * Parses and formats `host:port` addresses, for connections between nodes and for `--listen`.
  *
- * IPv6 addresses are written in brackets, as in a URL: `[::1]:9001`. Different spellings of one address
- * (`[0::1]:9001`, `127.1:9001`) count as the same, because only one of two nodes with that address could
- * start. Names are not resolved, since their address may change.
+ * IPv6 addresses are written in brackets, as in a URL: `[::1]:9001`. Hosts are normalised, so that `127.1:9001` equals `127.0.0.1:9001` and
+ * `[0::1]:9001` equals `[::1]:9001`. Otherwise two nodes could be given the same address, and only one of them would start. Host names are
+ * not resolved, since their IP addresses may change.
  */
 
 export interface Address {
-  /** Without brackets, in its shortest spelling, in lower case. */
+  /** The host in canonical form: lower case, shortest spelling, and no brackets. */
   readonly host: string;
   readonly port: number;
-  /** Set where clients have to speak TLS. */
+  /** TLS settings; present if clients must use TLS for this address. */
   readonly tls?: AddressTls;
 }
 
-/** Paths of PEM files for clients that connect to an address by TLS. */
+/** Settings for a client that connects over TLS. Certificates and keys are given as paths of PEM files. */
 export interface AddressTls {
-  /** The CA certificates to trust; the system's by default. */
+  /** The CA certificates to trust. Defaults to the system trust store. */
   readonly ca?: string | undefined;
-  /** The certificate that this client presents to a node that asks for one, and its key. */
+  /** The client certificate and its private key, for nodes that require mutual TLS. */
   readonly shown?: { readonly cert: string; readonly key: string } | undefined;
   /** The host name to verify the node's certificate against, if it differs from `host`. */
   readonly name?: string | undefined;
@@ -26,12 +26,12 @@ export interface AddressTls {
 
 export type ParsedAddress =
   | { readonly ok: true; readonly address: Address }
-  /** The allowed form, to follow "must be". */
+  /** `allowed` describes the valid form, and follows "must be" in an error message. */
   | { readonly ok: false; readonly allowed: string };
 
 export const addressForm = 'host:port, e.g. 127.0.0.1:9001, [::1]:9001 or n1.example.org:9001';
 
-/** Parses an address to connect to: a host, but not "all interfaces", and a port from 1 to 65535. */
+/** Parses an address to connect to. Rejects wildcard hosts such as `0.0.0.0`, and ports outside 1 to 65535. */
 export function parseAddress(text: string): ParsedAddress {
   const parsed = parseListenAddress(text);
   if (!parsed.ok) return parsed;
@@ -43,7 +43,7 @@ export function parseAddress(text: string): ParsedAddress {
   return parsed;
 }
 
-/** Parses an address to bind: `:9001` and `0.0.0.0:9001` mean all interfaces, port 0 any free port. */
+/** Parses an address to bind. `:9001` and `0.0.0.0:9001` mean all interfaces, and port 0 means any free port. */
 export function parseListenAddress(text: string): ParsedAddress {
   const match = /^(\[[^\]]*\]|[^:[\]]*):([0-9]{1,5})$/.exec(text);
   if (match === null) return refused(addressForm);
@@ -51,14 +51,14 @@ export function parseListenAddress(text: string): ParsedAddress {
   const port = Number(portText);
   if (port > 65_535) return refused(`${addressForm}, with a port up to 65535`);
   if (hostText === '') return { ok: true, address: { host: '', port } };
-  // `URL` takes these as the start of a path, a query or a login, and would drop them from the host.
+  // Reject characters that `URL` would treat as delimiters of a path, query or user name, silently dropping part of the host.
   if (/[/?#@\\\s%]/.test(hostText)) return refused(addressForm);
   const host = canonicalHost(hostText);
   if (host === undefined) return refused(addressForm);
   return { ok: true, address: { host, port } };
 }
 
-/** `host:port`, with brackets around an IPv6 address. */
+/** Formats an address as `host:port`, with brackets around an IPv6 host. */
 export function formatAddress(address: Address): string {
   return `${bracketed(address.host)}:${address.port}`;
 }
@@ -73,7 +73,7 @@ export function boundAddressOf(listen: Address, { host, tls }: Address): Address
   return tls === undefined ? listen : { ...listen, tls: { ...tls, name: host } };
 }
 
-/** The address under which this machine reaches a node that binds `listen`. */
+/** The address at which a local client can reach a node that binds `listen`. A wildcard host becomes the loopback address. */
 export function localAddressOf(listen: Address): Address {
   if (listen.host === '' || listen.host === '0.0.0.0') return { ...listen, host: '127.0.0.1' };
   if (listen.host === '::') return { ...listen, host: '::1' };
@@ -84,9 +84,7 @@ function bracketed(host: string): string {
   return host.includes(':') ? `[${host}]` : host;
 }
 
-/**
- * The shortest spelling, by the WHATWG URL parser, which knows all of them; undefined for an invalid host.
- */
+/** Normalises a host with the WHATWG URL parser, which understands every spelling of an IP address. Undefined if the host is invalid. */
 function canonicalHost(hostText: string): string | undefined {
   const url = `http://${hostText}/`;
   const hostname = URL.canParse(url) ? new URL(url).hostname : '';

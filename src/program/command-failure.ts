@@ -1,6 +1,6 @@
 /**
- * Exit codes of commands: 0 for success, 1 for failure, 2 for wrong arguments, configuration or data. They let a script
- * distinguish a missing key from a typo, and let a supervisor see that a restart will not help.
+ * Exit codes of commands: 0 for success, 1 for failure, 2 for invalid arguments, configuration or data. They let a script distinguish a
+ * missing key from a typo, and let a supervisor see that a restart will not help.
  */
 
 import { StoreError, type ErrorCode } from '../core/errors.ts';
@@ -9,7 +9,7 @@ export const exitCodes = {
   ok: 0,
   failed: 1,
   usage: 2,
-  /** Tells the main process of a node that this worker is no longer a member. */
+  /** A worker exits with this code to tell its node's main process that it is no longer a cluster member. */
   workerGone: 3,
 } as const;
 
@@ -21,7 +21,7 @@ export class CommandFailure extends Error {
   }
 }
 
-/** Fails a command with exit code 2: its arguments are wrong. */
+/** Fails a command with exit code 2, because its arguments are invalid. */
 export class UsageFailure extends Error {
   constructor(message: string) {
     super(message);

@@ -1,14 +1,14 @@
-/** JSON as people write it in an editor: with comments, and with trailing commas. */
+/** Supports hand-written JSON, which may have comments and trailing commas. */
 
 const comments = /"(?:[^"\\]|\\.)*"|\/\/.*|\/\*[^]*?\*\//g;
 const lastCommas = /"(?:[^"\\]|\\.)*"|(?<![[{,]\s*),(?=\s*[}\]])/g;
 
-/** The text with spaces in place of comments and trailing commas, so that errors name the right position. */
+/** Replaces comments and trailing commas with spaces, so that parse errors still report the original position. */
 export function plainJson(text: string): string {
   return withoutComments(text).replaceAll(lastCommas, blank);
 }
 
-/** The text with spaces in place of comments. */
+/** Replaces comments with spaces. */
 export function withoutComments(text: string): string {
   return text.replaceAll(comments, blank);
 }

@@ -59,7 +59,7 @@ test('comments and trailing commas are allowed, and strings are left unchanged',
   });
   assert.throws(() => parseJson('{ /* x\n */ "a" 1 }', 'nodes.json'), /line 2 column 9/);
   for (const wrong of ['[1,,2]', '[,]', '{"a":1 /* }']) {
-    assert.throws(() => parseJson(wrong, 'nodes.json'), /nodes\.json is not JSON/);
+    assert.throws(() => parseJson(wrong, 'nodes.json'), /nodes\.json is not valid JSON/);
   }
 });
 

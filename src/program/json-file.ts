@@ -1,7 +1,4 @@
-/**
- * Reads JSON files that people write: `nodes.json` and scenarios. Reports every mistake instead of ignoring
- * it.
- */
+/** Reads hand-written JSON files: `nodes.json` and scenarios. Mistakes are reported, never ignored. */
 
 import { readFile, stat } from 'node:fs/promises';
 
@@ -12,7 +9,7 @@ import { decodeWrittenText } from '../platform/written-text.ts';
 import { formatPath } from './schema-problems.ts';
 import { reasonOf } from './system-error.ts';
 
-/** Reads the text of a file; throws `CONFIG_INVALID`, with `hint` on the next line, when that fails. */
+/** Reads a text file. On failure, throws `CONFIG_INVALID` with `hint` as the second line of the message. */
 export async function readJsonText(
   path: string,
   hint: string,
@@ -32,15 +29,17 @@ export async function readJsonText(
 }
 
 /**
- * Parses JSON, which may have comments and trailing commas; throws `CONFIG_INVALID` for other text and for repeated fields. `path`
- * is only for messages.
+ * Parses JSON that may have comments and trailing commas. Throws `CONFIG_INVALID` for syntax errors and duplicate fields. `path` is used
+ * only in error messages.
  */
 export function parseJson(written: string, path: string): unknown {
   const text = plainJson(written);
   try {
     JSON.parse(text);
   } catch (error) {
-    throw new StoreError('CONFIG_INVALID', `${path} is not JSON: ${errorMessageOf(error)}`, { cause: error });
+    throw new StoreError('CONFIG_INVALID', `${path} is not valid JSON: ${errorMessageOf(error)}`, {
+      cause: error,
+    });
   }
   const repeated = repeatedFields(text);
   if (repeated.length === 0) return JSON.parse(withAmbiguousNumbersQuoted(text));
@@ -49,8 +48,8 @@ export function parseJson(written: string, path: string): unknown {
 }
 
 /**
- * Puts quotation marks around numbers such as `2.000` in valid JSON. `JSON.parse` would make them 2, and a schema could no longer
- * detect that the dot may be a thousands separator.
+ * Turns numbers such as `2.000` in valid JSON into strings. `JSON.parse` would read `2.000` as 2, and schema validation could then no
+ * longer detect that the dot may be a thousands separator.
  */
 export function withAmbiguousNumbersQuoted(json: string): string {
   return json.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
@@ -59,14 +58,14 @@ export function withAmbiguousNumbersQuoted(json: string): string {
 }
 
 interface OpenValue {
-  /** The names of an object so far; undefined for a list. */
+  /** The field names seen so far in this object; undefined for an array. */
   readonly fields: Set<string> | undefined;
-  /** The current name or index. */
+  /** The current field name or array index. */
   step: string | number;
   isNameNext: boolean;
 }
 
-/** Finds fields that an object in valid JSON has more than once; `JSON.parse` silently keeps the last one. */
+/** Returns the paths of duplicate fields in valid JSON. `JSON.parse` would silently keep the last value. */
 function repeatedFields(json: string): string[] {
   const repeated: string[] = [];
   const open: OpenValue[] = [];

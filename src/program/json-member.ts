@@ -17,7 +17,7 @@ export function withMember(json: string, name: string, value: string): string {
   const last = members.at(-1);
   const end = last?.end ?? plainJson(json).indexOf('{') + 1;
   const rest = json.slice(end, close);
-  // A trailing comma, or a comment.
+  // Preserve any trailing comma or comment after the last member.
   const kept = rest.trimEnd();
   const comma = last === undefined || withoutComments(kept).includes(',') ? '' : ',';
   const gap = kept.includes('//') && !gapOf(json).includes('\n') ? '\n' : gapOf(json);
@@ -25,7 +25,7 @@ export function withMember(json: string, name: string, value: string): string {
   return `${json.slice(0, end)}${comma}${kept}${added}${rest.slice(kept.length)}${json.slice(close)}`;
 }
 
-/** Removes the member `name` from the text of an object. Comments around the member stay. */
+/** Removes the member `name` from the text of an object. Comments around the member are preserved. */
 export function withoutMember(json: string, name: string): string {
   const { members } = fieldsOf(plainJson(json));
   const index = members.findIndex((candidate) => candidate.name === name);
@@ -42,7 +42,7 @@ export function withoutMember(json: string, name: string): string {
   const before = rest.slice(0, member.start - shift).replace(/[ \t]+$/, '');
   const after = rest.slice(member.end - shift);
   if (!before.endsWith('\n')) return before + after;
-  // A line that only had the member is removed; a comment on it keeps the indentation.
+  // Remove the line if it contained only the member. If a comment remains on the line, keep its indentation.
   const restOfLine = /^[ \t]*(\r?\n)?/.exec(after);
   const indent = restOfLine?.[1] === undefined ? rest.slice(before.length, member.start - shift) : '';
   return before + indent + after.slice(restOfLine?.[0].length);
@@ -54,7 +54,7 @@ export function memberText(json: string, name: string): string | undefined {
   return member && json.slice(member.valueStart, member.end);
 }
 
-/** The text of a JSON value, changed to `value` by the fewest edits of object members. New values take one line. */
+/** Edits JSON text to represent `value`, changing as few object members as possible. New values are written on a single line. */
 export function withValue(json: string, value: unknown): string {
   const present: unknown = JSON.parse(plainJson(json));
   if (JSON.stringify(present) === JSON.stringify(value)) return json;
@@ -69,7 +69,7 @@ export function withValue(json: string, value: unknown): string {
   return text;
 }
 
-/** A value as one line of JSON, with spaces. */
+/** Formats a value as one line of JSON, with spaces after commas and colons. */
 export function lineOf(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(lineOf).join(', ')}]`;
   if (!isObject(value)) return JSON.stringify(value);
@@ -77,7 +77,7 @@ export function lineOf(value: unknown): string {
   return members.length === 0 ? '{}' : `{ ${members.join(', ')} }`;
 }
 
-/** The white space before each member, such as a line end and two spaces. */
+/** The whitespace that precedes each member of the object, such as a newline and two spaces. */
 export function gapOf(json: string): string {
   const [, before = '', blanked = ' '] = /^(\s*\{)(\s*)"/.exec(plainJson(json)) ?? [];
   const lineEnd = /\r?\n(?=[ \t]*$)/.exec(blanked);

@@ -4,30 +4,30 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const programLimits = {
-  /** A peer connection is reopened after this multiple of `timing.peerDownAfterMs` without a byte: 6.4 s. */
+  /** A peer connection is reopened if it receives no data for this multiple of `timing.peerDownAfterMs` (6.4 s by default). */
   peerSilenceFactor: 4,
   /** Maximum workers per node. More workers would waste CPU on heartbeats to each other. */
   workersMax: 64,
-  /** Backoff before a worker that exited is restarted: short at first, and longer if it keeps crashing. */
+  /** The range of the backoff before an exited worker is restarted. The backoff grows if the worker keeps crashing. */
   workerRestartMsMin: 100,
   workerRestartMsMax: 10_000,
-  /** A worker that ran this long counts as stable, which resets its backoff. */
+  /** Uptime after which a worker is considered stable and its restart backoff is reset. */
   workerStableMs: 30_000,
-  /** Largest `nodes.json` that is read: 256 members with every field take 60 KiB. */
+  /** Maximum size of `nodes.json`. A file with 256 members and every field set takes 60 KiB. */
   nodesFileBytesMax: 1 * mebibyte,
   /** The interval at which a node checks its users file for changes; a check costs 20 µs. */
   usersCheckMs: 2_000,
-  /** The interval at which a node checks its readiness and failed requests, to log them; a check costs 50 µs. */
+  /** The interval at which a node checks for readiness changes and failed requests to log; a check costs 50 µs. */
   serviceCheckMs: 1_000,
   /** How long a node must stay ready before its recovery is logged. Also the grace period at startup before "not ready" is logged. */
   serviceSteadyMs: 10_000,
-  /** Minimum interval between log lines that count failed requests. */
+  /** Minimum interval between log lines that report the number of failed requests. */
   failureLineMs: 60_000,
-  /** Largest reply that a command accepts from a node: the largest value, plus a margin. */
+  /** Maximum size of a reply that a command accepts from a node: the maximum value size plus a margin. */
   clientReplyBytesMax: 80 * mebibyte,
-  /** Longest line of an import: text of the largest value, with every character escaped, and a key. */
+  /** Maximum length of a line in an import file. It fits a key and the largest value with every character escaped. */
   importLineBytesMax: 129 * mebibyte,
-  /** An import names the lines that it cannot import, and stops after this many. */
+  /** Maximum number of lines that may fail before an import stops. Each failed line is reported. */
   importFaultsMax: 20,
   /** A `node.log` larger than this is rotated when its node starts; the previously rotated file is deleted. */
   nodeLogBytesMax: 16 * mebibyte,

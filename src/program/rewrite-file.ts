@@ -1,9 +1,9 @@
 /**
  * Rewrites a shared file, such as `nodes.json`, in place.
  *
- * The file keeps its inode, and so its owner, group and mode, and a container that bind-mounts it sees the change. Renaming a new
- * file over it would lose these properties. The new text is first fsynced to `<file>.new`, so that a complete copy survives a
- * power loss. That file also locks out other commands.
+ * The file keeps its inode, and so its owner, group and mode, and a container that bind-mounts it sees the change. Renaming a new file over
+ * it would lose these properties. The new text is first fsynced to `<file>.new`, so that a complete copy survives a power loss.
+ * `<file>.new` also serves as a lock against concurrent rewrites.
  */
 
 import { chmod, chown, open, readFile, realpath, rm, stat } from 'node:fs/promises';
@@ -13,7 +13,10 @@ import { errnoOf } from '../platform/disk/disk-error.ts';
 import { CommandFailure } from './command-failure.ts';
 import { reasonOf } from './system-error.ts';
 
-/** A rewrite takes milliseconds, so a `.new` file that stays longer was left by a power loss or a killed command. */
+/**
+ * How long to wait for the lock. A rewrite takes milliseconds, so a `.new` file that persists this long was left by a power loss or a
+ * killed command.
+ */
 const waitMsMax = 10_000;
 const lookAgainMs = 50;
 
@@ -82,7 +85,7 @@ async function makeIfMissing(path: string, model: string): Promise<void> {
   if (process.getuid?.() === 0) await chown(path, uid, gid);
 }
 
-/** A disk that becomes full in the middle must not leave half of the new text. */
+/** Overwrites a file, and restores its old contents if the write fails midway, for example on a full disk. */
 async function overwriteOrPutBack(path: string, bytes: Buffer): Promise<void> {
   const before = await readFile(path);
   try {
@@ -97,7 +100,7 @@ async function overwrite(path: string, bytes: Buffer): Promise<void> {
   const file = await open(path, 'r+');
   try {
     const { size } = await file.stat();
-    // Newlines overwrite the tail of a longer old text, so that a node that reads at this moment finds valid JSON.
+    // Pad with newlines to the old length, so that a node that reads the file before it is truncated still sees valid JSON.
     const rest = Buffer.alloc(Math.max(0, size - bytes.length), '\n');
     await file.writeFile(Buffer.concat([bytes, rest]));
     await file.truncate(bytes.length);

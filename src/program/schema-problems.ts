@@ -1,5 +1,5 @@
 /**
- * Turns the errors of zod into sentences with the field, its value and the allowed values.
+ * Turns zod validation errors into messages that name the field, its value and the allowed values.
  *
  * Schemas state the allowed values as "must be …", so every problem reads like
  * `nodes[1].addr is "x", but must be host:port, …`.
@@ -7,7 +7,7 @@
 
 import type * as z from 'zod';
 
-/** One sentence for each problem and each unknown field. `fieldsAt` lists the allowed fields of an object. */
+/** Returns one message for each validation error and each unknown field. `fieldsAt` lists the allowed fields of the object at a path. */
 export function problemsOf(
   raw: unknown,
   error: z.ZodError,
@@ -17,7 +17,7 @@ export function problemsOf(
     if (issue.code === 'unrecognized_keys') {
       return issue.keys.map((key) => {
         const field = formatPath([...issue.path, key]);
-        return `${field} is not a setting here; allowed are ${fieldsAt(issue.path).join(', ')}`;
+        return `${field} is not a known setting; the allowed settings are ${fieldsAt(issue.path).join(', ')}`;
       });
     }
     const value = valueAt(raw, issue.path);
@@ -27,7 +27,7 @@ export function problemsOf(
   });
 }
 
-/** A value for a message. Fields named `password` or `token` are hidden, since the message may end up in a log. */
+/** Formats a value for an error message. Fields named `password` or `token` are redacted, since the message may end up in a log. */
 function shownValue(name: PropertyKey | undefined, value: unknown): string {
   const open = (field: string, inner: unknown): unknown => (/^(?:password|token)$/.test(field) ? '…' : inner);
   return shorten(JSON.stringify(open(String(name), value), open));
@@ -42,7 +42,7 @@ function valueAt(raw: unknown, path: readonly PropertyKey[]): unknown {
   return value;
 }
 
-/** `nodes[1].addr` */
+/** Formats a field path, such as `nodes[1].addr`. */
 export function formatPath(path: readonly PropertyKey[]): string {
   return path
     .map((step, index) => (typeof step === 'number' ? `[${step}]` : named(String(step), index)))

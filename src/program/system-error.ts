@@ -1,8 +1,8 @@
 /**
- * Describes errors of the operating system to the user of a command, with the path and the reason.
+ * Formats operating system errors for the CLI, with the path and the reason.
  *
- * Commands need not catch such errors, because `main.ts` reports them this way. A node describes errors of
- * its disk with `platform/disk/disk-error.ts`.
+ * Commands need not catch these errors, because `main.ts` catches and reports them. Disk errors in a running node are formatted by
+ * `platform/disk/disk-error.ts` instead.
  */
 
 import { getSystemErrorMap } from 'node:util';
@@ -11,8 +11,8 @@ import { errorMessageOf, isError, StoreError } from '../core/errors.ts';
 import { CommandFailure, UsageFailure } from './command-failure.ts';
 
 const actions: Readonly<Record<string, string>> = {
-  mkdir: 'make the folder',
-  mkdtemp: 'make a folder such as',
+  mkdir: 'create the folder',
+  mkdtemp: 'create the temporary folder',
   scandir: 'list the folder',
   rmdir: 'remove',
   unlink: 'remove',
@@ -21,31 +21,28 @@ const actions: Readonly<Record<string, string>> = {
 };
 
 const reasons: Readonly<Record<string, string>> = {
-  EACCES: 'this user has no permission',
-  EPERM: 'this user has no permission',
+  EACCES: 'permission denied',
+  EPERM: 'operation not permitted',
   EROFS: 'the file system is read-only',
   ENOENT: 'it does not exist',
   ENOTDIR: 'there is a file where a folder should be',
-  EEXIST: 'there is a file of that name',
+  EEXIST: 'a file with that name already exists',
   EISDIR: 'it is a folder',
   ENOSPC: 'the disk is full',
 };
 
-/** The sentence with which a command reports a fatal error. */
+/** The message that a command prints for a fatal error. */
 export function describeError(error: unknown): string {
   if (error instanceof CommandFailure || error instanceof UsageFailure || error instanceof StoreError) {
     return error.message;
   }
   const refused = describeSystemError(error);
   if (refused !== undefined) return refused;
-  // An unexpected error is a bug: its stack helps to report it.
+  // An unexpected error is a bug, so print its stack trace for the bug report.
   return isError(error) ? (error.stack ?? error.message) : errorMessageOf(error);
 }
 
-/**
- * A sentence such as `cannot open /data/n1/node.log: this user has no permission (EACCES)`. Undefined for
- * errors that are not from the system.
- */
+/** Formats a system call error, such as `cannot open /data/n1/node.log: permission denied (EACCES)`. Undefined for other errors. */
 function describeSystemError(error: unknown): string | undefined {
   if (!isError(error) || !('syscall' in error) || !('code' in error)) return undefined;
   const action = actions[String(error.syscall)] ?? String(error.syscall);
@@ -53,7 +50,7 @@ function describeSystemError(error: unknown): string | undefined {
   return `cannot ${action}${path}: ${reasonOf(error)}`;
 }
 
-/** The reason alone, to follow a path. For errors that are not from the system, their message. */
+/** The reason for a system call error, without the operation or path. For other errors, returns the error message. */
 export function reasonOf(error: unknown): string {
   if (!isError(error) || !('syscall' in error) || !('code' in error)) return errorMessageOf(error);
   const code = String(error.code);

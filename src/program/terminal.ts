@@ -1,18 +1,18 @@
 /**
- * Output of commands: results go to standard output and remarks to standard error, so that
- * `mini-dynamo get photo > photo.png` writes only the photo.
+ * CLI output. Results go to standard output and diagnostics to standard error, so that `mini-dynamo get photo > photo.png` writes only the
+ * photo.
  */
 
-/** Whether the screen ends with a progress line, which the next line replaces. */
+/** Whether a progress line is on screen. It is erased before the next line is written. */
 let isPassing = false;
 
-/** Writes a line of the result. */
+/** Writes a line to standard output. */
 export function say(line: string): void {
   endPassing();
   process.stdout.write(`${line}\n`);
 }
 
-/** Writes a line about the result, such as a warning. */
+/** Writes a diagnostic line, such as a warning, to standard error. */
 export function remark(line: string): void {
   endPassing();
   process.stderr.write(`${line}\n`);
@@ -30,22 +30,23 @@ function endPassing(): void {
   isPassing = false;
 }
 
-/** Writes bytes unchanged. Resolves once they are written or have failed. */
+/** Writes raw bytes to standard output. Resolves when the write completes or fails. */
 export function writeBytes(bytes: Uint8Array): Promise<void> {
   return new Promise((resolve) => void process.stdout.write(bytes, () => resolve()));
 }
 
 let hasReader = true;
 
-/** False once the reader of the results has gone, such as `head`. Commands that run indefinitely should then exit. */
+/**
+ * False once standard output has failed with EPIPE, for example because `head` has exited. Commands that run indefinitely should then exit.
+ */
 export function isRead(): boolean {
   return hasReader;
 }
 
 /**
- * Keeps this process alive when writing to its output fails: a node must still serve, and a command must finish its
- * work. `onFault` is called when results are lost, such as on a full disk, but not when their reader has
- * gone.
+ * Prevents write errors on standard output and standard error from crashing the process: a node must keep serving, and a command must
+ * finish its work. `onFault` is called for errors on standard output, such as a full disk, but not for EPIPE.
  */
 export function outliveOutput(onFault: (error: Error) => void): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -55,7 +56,7 @@ export function outliveOutput(onFault: (error: Error) => void): void {
   process.stderr.on('error', () => undefined);
 }
 
-/** Aligns the cells of rows in columns; the first row is the heading. Columns named in `numbers` are right-aligned. */
+/** Formats rows as an aligned table. The first row is the header. Columns named in `numbers` are right-aligned. */
 export function formatTable(
   rows: readonly (readonly string[])[],
   { numbers = [] }: { readonly numbers?: readonly string[] } = {},
@@ -78,7 +79,7 @@ export function formatTable(
     .join('\n');
 }
 
-/** Formats a size like `1.5 MiB`; exact below one kibibyte. */
+/** Formats a size, such as `1.5 MiB`. Sizes below 1 KiB are exact. */
 export function formatBytes(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   let value = bytes;

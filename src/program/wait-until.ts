@@ -1,6 +1,6 @@
 /** Polls for a condition outside this process. */
 
-/** Polls every `everyMs` until `condition` holds; false when it never did within `boundMs`. */
+/** Polls every `everyMs` until `condition` holds. Resolves to false if it does not hold within `boundMs`. */
 export async function waitUntil(
   condition: () => Promise<boolean>,
   options: { readonly boundMs: number; readonly everyMs?: number },

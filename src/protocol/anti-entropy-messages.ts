@@ -1,9 +1,9 @@
 /**
- * The anti-entropy RPCs, by which replicas find and fetch differing versions.
+ * The anti-entropy RPCs, which replicas use to find and fetch versions that differ.
  *
- * The node under repair sends all the requests. It compares sums (Merkle hashes of token ranges), lists the versions in ranges that
- * differ, and fetches the missing versions. The peer's data stays unchanged, except after `compare-now`, which asks the peer to
- * repair itself. The limits whose names begin with `tree` bound requests and replies, and the codecs below enforce them.
+ * The node being repaired sends all the requests. It compares Merkle hashes of token ranges (called sums), lists the versions in ranges
+ * that differ, and fetches the missing versions. No request changes the peer's data except `compare-now`, which asks the peer to repair
+ * itself. The codecs below enforce the `limits.tree…` size limits on requests and replies.
  */
 
 import { wallMsMax, type HlcTime } from '../core/hybrid-logical-clock.ts';
@@ -30,13 +30,13 @@ import {
 
 /**
  * Whether a replica is authoritative for ("vouches for") a partition.
- * - `yes`: it holds everything that it ever acknowledged.
- * - `fresh`: it started on an empty disk, and no peer had known it before.
- * - `no`: it lacks data, and is fetching it.
+ * - `yes`: it still has every write that it acknowledged.
+ * - `fresh`: it started on an empty disk, and was previously unknown to its peers.
+ * - `no`: it is still fetching missing data.
  */
 export type Vouched = 'yes' | 'fresh' | 'no';
 
-/** A partition and the sender's tombstone floor (GC watermark) for it; 0 means none. */
+/** A partition and the sender's tombstone GC watermark (floor) for it; 0 if there is no watermark. */
 export interface PartitionFloor {
   readonly partition: number;
   readonly floorMs: number;
@@ -52,7 +52,10 @@ export interface PartitionState {
 export interface PartitionSumsRequest {
   readonly kind: 'partition-sums';
   readonly timeoutMs: number;
-  /** Counts only versions with timestamps up to this time. Undefined counts all, which costs the receiver nothing. */
+  /**
+   * Only versions with timestamps up to this time are hashed. If undefined, all versions are included, which needs no extra work on the
+   * receiver.
+   */
   readonly upToMs: number | undefined;
   readonly partitions: readonly PartitionFloor[];
 }
@@ -63,30 +66,33 @@ export type HealingRequest =
       readonly kind: 'range-sums';
       readonly timeoutMs: number;
       readonly upToMs: number | undefined;
-      /** Disjoint and ascending. */
+      /** The ranges must be disjoint and ascending. */
       readonly ranges: readonly TokenRange[];
     }
   | {
       readonly kind: 'list-versions';
       readonly timeoutMs: number;
-      /** Disjoint and ascending. */
+      /** The ranges must be disjoint and ascending. */
       readonly ranges: readonly TokenRange[];
     }
-  /** Like `list-versions`, for a listing by prefix. This request and `list-branches` need compatibility level `levelFor.keyFilters`. */
+  /**
+   * Like `list-versions`, but filtered, for listing keys by prefix. This request and `list-branches` need compatibility level
+   * `levelFor.keyFilters`.
+   */
   | {
       readonly kind: 'list-filtered';
       readonly timeoutMs: number;
       readonly filter: KeyFilter;
-      /** Disjoint and ascending. */
+      /** The ranges must be disjoint and ascending. */
       readonly ranges: readonly TokenRange[];
     }
-  /** Asks for the first key segments (branches) that have unexpired keys at wall time `atMs`. */
+  /** Lists the top-level key prefixes (branches), such as `cart/`, that have unexpired keys at wall-clock time `atMs`. */
   | { readonly kind: 'list-branches'; readonly timeoutMs: number; readonly atMs: number }
   | { readonly kind: 'fetch-range'; readonly timeoutMs: number; readonly range: TokenRange }
   | {
       readonly kind: 'fetch-tokens';
       readonly timeoutMs: number;
-      /** Distinct and ascending. */
+      /** The tokens must be distinct and ascending. */
       readonly tokens: readonly Token[];
     }
   /**
@@ -96,14 +102,14 @@ export type HealingRequest =
       readonly kind: 'compare-now';
       readonly timeoutMs: number;
       readonly session: number;
-      /** Empty for all partitions that both nodes own. */
+      /** The partitions to repair. An empty list means all partitions that both nodes own. */
       readonly partitions: readonly number[];
     }
   | {
-      /** Asks what the receiver holds for tokens whose version is unreadable on the sender. */
+      /** Asks for the receiver's state of tokens whose records the sender can no longer read. */
       readonly kind: 'testify';
       readonly timeoutMs: number;
-      /** Distinct and ascending. */
+      /** The tokens must be distinct and ascending. */
       readonly tokens: readonly Token[];
     }
   | TraceKeyRequest;
@@ -115,24 +121,24 @@ export interface Testimony {
    * versions of the token.
    */
   readonly vouches: boolean;
-  /** The time of its newest version of the token, readable or not; zeros if it has none. */
+  /** The timestamp of the replica's newest version of the token, even if it is unreadable; zero if there is no version. */
   readonly newest: HlcTime;
-  /** The sum of its readable versions of the token. */
+  /** The hash of the replica's readable versions of the token. */
   readonly sum: VersionSum;
 }
 
 export interface VersionsReply {
   readonly kind: 'versions';
-  /** In token order. */
+  /** The versions, sorted by token. */
   readonly versions: readonly SummedVersion[];
-  /** The list is complete below this token; undefined if it covers all ranges. */
+  /** The token at which the next page starts; undefined on the last page. */
   readonly next: Token | undefined;
 }
 
 export interface RecordsReply {
   readonly kind: 'records';
   readonly records: readonly StoredRecord[];
-  /** The first token that was not reached; undefined if all were. */
+  /** The token at which the next page starts; undefined on the last page. */
   readonly next: Token | undefined;
 }
 
@@ -144,18 +150,18 @@ export interface CompareProgress {
 }
 
 export type HealingReply =
-  /** In the order of the request. */
+  /** One state per requested partition, in request order. */
   | { readonly kind: 'partition-sums'; readonly states: readonly PartitionState[] }
   | { readonly kind: 'range-sums'; readonly sums: readonly VersionSum[] }
   | VersionsReply
   | ({ readonly kind: 'branches' } & BranchList)
   | RecordsReply
-  /** In the order of the request. */
+  /** One report per requested token, in request order. */
   | { readonly kind: 'testimonies'; readonly testimonies: readonly Testimony[] }
   | CompareProgress
   | KeyTraceReply;
 
-/** 2^48 - 1 if all versions count. */
+/** Encodes undefined (no time limit) as 2^48 - 1. */
 const upToMs: Field<number | undefined> = {
   bytes: 6,
   write: (writer, value) => writer.uint48(value ?? wallMsMax),
@@ -165,7 +171,7 @@ const upToMs: Field<number | undefined> = {
   },
 };
 const range = group<TokenRange>({ first: token, last: token });
-/** Whether a paged reply continues, and if so the token at which it does. */
+/** Encodes the cursor of a paged reply: a flag for whether more pages follow, then the token at which the next page starts. */
 const next: Field<Token | undefined> = {
   bytes: 9,
   write: (writer, value) =>
@@ -176,7 +182,7 @@ const next: Field<Token | undefined> = {
     return isMore ? value : undefined;
   },
 };
-/** Written without `group`, since there are very many versions. */
+/** A hand-written codec rather than a `group`, for speed: replies contain many versions. */
 const version: Field<SummedVersion> = {
   bytes: 20,
   write: (writer, { token: { high, low }, wallMs, counter, checksum }) =>
@@ -245,7 +251,7 @@ export const healingReplies = formsOf<Exclude<HealingReply, KeyTraceReply>>({
   branches: [157, { isComplete: flag, branches: items(branch, limits.branchesMax) }],
 });
 
-/** Refuses ranges that overlap or descend: the receiver might count versions twice, or never finish. */
+/** Rejects overlapping or unsorted ranges, which could make the receiver count versions twice or never finish. */
 function assertDisjoint(list: readonly TokenRange[]): void {
   list.forEach(({ first, last }, index) => {
     const before = list[index - 1]?.last;

@@ -1,8 +1,8 @@
 /**
- * The pub/sub RPCs: forwarding published messages, and counting subscribers. They are valid in every configuration epoch, so their
+ * The pub/sub RPCs: forwarding published messages, and counting subscribers. They are independent of the configuration epoch, so their
  * header has epoch 0. They are sent only to nodes that report `takesMessages` in their heartbeat replies.
  *
- *   32 publish        u32 stream · u32 number · u8 1 if sharded, 3 for nodes · u16 length of the channel · channel · content
+ *   32 publish        u32 stream · u32 number · u8 1 if sharded, 3 if internal · u16 length of the channel · channel · content
  *   33 subscriptions  u32 timeout ms · JSON: {"of":"channels","names":["news"]}
  *  160 published      u32 deliveries
  *  161 subscriptions  JSON: {"counts":[["news",2]]}
@@ -22,8 +22,8 @@ export interface ChannelMessage {
   /** True if the message is only for subscribers of `SSUBSCRIBE`. */
   readonly isSharded: boolean;
   /**
-   * True for a message from the frontend of one node to the frontends of all nodes. Only nodes send and get
-   * such messages.
+   * True for an internal message, which one node's frontend broadcasts to the frontends of all nodes. Clients can neither send nor receive
+   * internal messages.
    */
   readonly isForNodes?: boolean;
 }
@@ -31,14 +31,17 @@ export interface ChannelMessage {
 /** The kind of a subscription: one channel, all channels whose names match a pattern, or one sharded channel. */
 export type SubscriptionKind = 'channels' | 'patterns' | 'shards';
 
-/** compat(0.1.0): earlier releases treat both flags as "sharded", and find no subscribers for messages to nodes. */
+/**
+ * The flags of a `publish` request. compat(0.1.0): that release treats either flag as "sharded", and finds no subscribers for internal
+ * messages.
+ */
 const flagOf = { sharded: 1, forNodes: 2 } as const;
 
 export interface PublishRequest {
   readonly kind: 'publish';
   /**
-   * The position among the sender's messages to this receiver. `number` counts from 1 in each stream, and each connection begins
-   * a new stream.
+   * `stream` and `number` order the sender's messages to this receiver. Each connection starts a new stream, in which `number` counts from
+   * 1.
    */
   readonly stream: number;
   readonly number: number;
@@ -49,7 +52,7 @@ export interface SubscriptionsRequest {
   readonly kind: 'subscriptions';
   readonly timeoutMs: number;
   readonly of: SubscriptionKind;
-  /** The names whose subscribers to count, including names that have none. Default: all names with subscribers. */
+  /** The channels or patterns for which to count subscribers, even if the count is 0. Defaults to all that have subscribers. */
   readonly names?: readonly string[] | undefined;
   /** A pattern that the names must match. */
   readonly matching?: string | undefined;
@@ -59,7 +62,7 @@ export type ChannelRequest = PublishRequest | SubscriptionsRequest;
 
 export interface SubscriptionsReply {
   readonly kind: 'subscriptions';
-  /** Names with their numbers of subscribers. */
+  /** The subscriber count for each channel or pattern. */
   readonly counts: readonly (readonly [name: string, subscribers: number])[];
 }
 
@@ -76,7 +79,10 @@ export const everyEpoch = 0;
 const kinds = { publish: 32, ask: 33, subscriptions: 161 } as const;
 const encoder = new TextEncoder();
 
-/** The content of a large pub/sub message. The frame omits it, and the transport sends it after the frame. */
+/**
+ * Returns the content of a large pub/sub message, or undefined for a small message. Large content is not copied into the frame: the
+ * transport sends it right after the frame.
+ */
 export function longContentOf({ content }: ChannelMessage): Uint8Array | undefined {
   return content.length > limits.peerPieceBytes ? content : undefined;
 }
@@ -122,7 +128,7 @@ export const subscriptionsRequest: MessageForm<SubscriptionsRequest> = {
     const timeoutMs = reader.uint32();
     const { of, names, matching } = jsonIn(reader);
     if (of !== 'channels' && of !== 'patterns' && of !== 'shards') {
-      throw invalidFrame('a subscriptions request of an unknown kind');
+      throw invalidFrame('unknown subscription kind in a subscriptions request');
     }
     return {
       kind: 'subscriptions',
@@ -144,7 +150,8 @@ export const subscriptionsReply: MessageForm<SubscriptionsReply> = {
   },
   decode: (frame) => {
     const { counts } = jsonIn(bodyReader(frame));
-    if (!Array.isArray(counts) || !counts.every(isCount)) throw invalidFrame('subscriptions without counts');
+    if (!Array.isArray(counts) || !counts.every(isCount))
+      throw invalidFrame('the counts in a subscriptions reply are missing or invalid');
     return { kind: 'subscriptions', counts };
   },
 };

@@ -1,9 +1,10 @@
 /**
- * The RPCs that raise tombstone floors. The tombstone floor is the garbage collection watermark: tombstones with timestamps up to it
- * may be purged.
+ * The RPCs that advance tombstone floors. A floor is a partition's garbage collection watermark: tombstones with timestamps up to it may be
+ * purged.
  *
- * The leader of some partitions asks every member for its closed timestamp, and checks that the replicas hold the same versions up to
- * the lowest of these timestamps (`partition-sums` in anti-entropy-messages.ts). Then it sends the new floors to all members.
+ * For the partitions that it leads, a node first asks every member for its closed timestamp (see `promiseMs`). It then checks that the
+ * replicas hold the same versions up to the lowest closed timestamp (`partition-sums` in anti-entropy-messages.ts). Finally it sends the
+ * new floors to all members.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -17,26 +18,26 @@ export type FloorRequest =
   | {
       readonly kind: 'raise-floors';
       readonly timeoutMs: number;
-      /** At most `limits.floorsPerMessage`. */
+      /** The new floors; at most `limits.floorsPerMessage`. */
       readonly floors: readonly PartitionFloor[];
     };
 
 export interface FloorReport {
   readonly kind: 'floor-report';
   /**
-   * The sender's closed timestamp, which holds across restarts: it will coordinate no more writes with
-   * timestamps up to this time, and accepts no new writes or hints with such timestamps.
+   * The sender's closed timestamp. The sender promises, even across restarts, not to coordinate or accept any new write or hint with a
+   * timestamp at or below this time.
    */
   readonly promiseMs: number;
-  /** The hint with the earliest timestamp that the sender keeps. */
+  /** The oldest hint that the sender stores, by timestamp. */
   readonly oldestHint: { readonly target: NodeId; readonly wallMs: number } | undefined;
-  /** Partitions of which the sender holds records without owning them. These records may have any age. */
+  /** Partitions that the sender does not own but still has records for. These records may be arbitrarily old. */
   readonly foreign: readonly number[];
 }
 
 export type FloorReply = FloorReport | { readonly kind: 'floors-raised'; readonly dropped: number };
 
-/** Without a hint, its time is 0 and its target is empty. */
+/** Encodes the absence of a hint as time 0 and an empty target. */
 const oldestHint: Field<FloorReport['oldestHint']> = {
   bytes: (hint) => 7 + (hint?.target.length ?? 0),
   write: (writer, hint) => shortText.write(writer.uint48(hint?.wallMs ?? 0), hint?.target ?? ''),

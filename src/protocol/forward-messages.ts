@@ -1,12 +1,12 @@
 /**
- * RPCs that forward a client's request to the home region of its keys (replica/regions/home-requests.ts). They are valid in every
+ * RPCs that forward a client's request to the home region of its keys (replica/regions/home-requests.ts). They are independent of the
  * configuration epoch, and are exchanged only between linked regions.
  *
  *   48 forward      u32 timeout ms · u32 number · u8 length of the service · service · content
  *   49 forward-end  u32 number
  *  176 forwarded    content
  *
- * The content is in a format that only the frontends at both ends know.
+ * The content is opaque here: only the sending and receiving frontends interpret it.
  */
 
 import { shortText, uint32, type Field } from '../core/fields.ts';
@@ -15,9 +15,11 @@ import { formsOf, timeoutMs } from './message-form.ts';
 export interface ForwardRequest {
   readonly kind: 'forward';
   readonly timeoutMs: number;
-  /** Counts the requests of the sender to this receiver, from 1 in each incarnation. A repeated number is ignored. */
+  /**
+   * The sequence number among the sender's requests to this receiver. It restarts at 1 when the sender restarts. Duplicates are ignored.
+   */
   readonly number: number;
-  /** The frontend that reads the content. */
+  /** The name of the frontend that handles the request. */
   readonly service: string;
   readonly content: Uint8Array;
 }
@@ -30,11 +32,11 @@ export interface ForwardEnd {
 
 export interface ForwardedReply {
   readonly kind: 'forwarded';
-  /** Empty if the request failed in transit. */
+  /** The frontend's reply; empty if no reply could be produced, in which case the outcome is unknown. */
   readonly content: Uint8Array;
 }
 
-/** The rest of the frame. */
+/** Encodes the content, which fills the rest of the frame. */
 const content: Field<Uint8Array> = {
   bytes: ({ length }) => length,
   write: (writer, value) => writer.bytes(value),

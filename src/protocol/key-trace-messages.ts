@@ -1,4 +1,4 @@
-/** The RPC by which an operator asks every member for its copy of a key, and how that copy arrived. */
+/** The RPC that asks a member for its copy of a key, and for how that copy arrived. Operators use it to trace a key across all members. */
 
 import type { NodeId } from '../core/config.ts';
 import { isErrorCode, type ErrorCode } from '../core/errors.ts';
@@ -11,10 +11,10 @@ import { lengthOf, group, items, shortText, type Field } from '../core/fields.ts
 /**
  * How a version reached a node.
  * - `write`: from the coordinator of a client's write.
- * - `read`: a read found that the node lagged (read repair, write-back).
- * - `handoff`: another node handed it over, as a hint or because it doesn't own the key.
- * - `anti-entropy`: the node fetched it.
- * - `inspection`: an operator put it there.
+ * - `read`: a read found the node's copy stale (read repair or write-back).
+ * - `handoff`: from a node that held it as a hint, or that doesn't own the key.
+ * - `anti-entropy`: the node fetched it from a peer.
+ * - `inspection`: an operator wrote it directly to this node.
  */
 export const arrivalPaths = ['write', 'read', 'handoff', 'anti-entropy', 'inspection'] as const;
 export type ArrivalPath = (typeof arrivalPaths)[number];
@@ -28,10 +28,11 @@ export interface Arrival {
 export interface TracedCopy {
   readonly digest: VersionDigest;
   readonly valueBytes: number;
-  /** Undefined if unknown: the version was already on disk when the node started, or arrived long ago. */
+  /** How the version arrived. Undefined if it was already on disk when the node started, or arrived too long ago. */
   readonly arrival: Arrival | undefined;
   /**
-   * The siblings that this copy contains; empty if the key keeps none. The checksum of a sibling covers its value.
+   * The siblings (concurrent versions) in this copy; empty if the key does not keep siblings. Each sibling's checksum is computed over its
+   * value.
    */
   readonly siblings: readonly Omit<TracedCopy, 'siblings'>[];
 }
@@ -46,10 +47,10 @@ export interface KeyTraceReply {
   readonly kind: 'key-trace';
   /** Whether the sender still has every write that it acknowledged in the key's partition. */
   readonly vouches: boolean;
-  /** The error on reading the copy, such as `RECORD_CORRUPT`. */
+  /** The error code if the copy could not be read, such as `RECORD_CORRUPT`. */
   readonly failure: ErrorCode | undefined;
   readonly copy: TracedCopy | undefined;
-  /** Hints that the sender keeps for replicas that missed a write of the key. */
+  /** Hints that the sender stores for replicas that missed a write to the key. */
   readonly hints: readonly { readonly target: NodeId; readonly copy: TracedCopy }[];
 }
 
@@ -59,7 +60,7 @@ type TracedVersion = Omit<TracedCopy, 'siblings'>;
 
 const versionFixedBytes = 32;
 
-/** The path is 0 if the arrival is forgotten. */
+/** Encodes one version. An unknown arrival is encoded as path 0. */
 const version: Field<TracedVersion> = {
   bytes: ({ digest, arrival }) => versionFixedBytes + (arrival?.from ?? '').length + digest.dot.actor.length,
   write: (writer, { digest, valueBytes, arrival }) => {
@@ -85,7 +86,8 @@ const version: Field<TracedVersion> = {
     const atWallMs = reader.uint48();
     const from = shortText.read(reader);
     const actor = shortText.read(reader);
-    if (!/^[\x20-\x7e]+$/.test(actor)) throw invalidFrame('the actor of a copy is not printable ASCII');
+    if (!/^[\x20-\x7e]+$/.test(actor))
+      throw invalidFrame('the writer id of a version is not printable ASCII');
     const path = arrivalPaths[pathNumber - 1];
     if (pathNumber > 0 && path === undefined) throw invalidFrame(`unknown arrival path ${pathNumber}`);
     return {
@@ -96,7 +98,7 @@ const version: Field<TracedVersion> = {
   },
 };
 
-/** A version, the number of its siblings, and the siblings. */
+/** Layout: the version, the number of siblings, and the siblings. */
 const copy: Field<TracedCopy> = {
   bytes: ({ siblings, ...held }) =>
     [held, ...siblings].reduce((total, each) => total + lengthOf(version, each), 2),

@@ -1,5 +1,5 @@
 /**
- * Internode messages as bytes, version 1, big-endian. The transport adds the frame length.
+ * The wire format of internode messages (version 1, big-endian). The transport adds the frame length.
  *
  *   0  u8   protocol version, 1
  *   1  u8   kind; 64 is added for a traced request (traced-frame.ts)
@@ -9,25 +9,25 @@
  *  12  u32  sequence
  *  16  u48  sender's clock, wall milliseconds
  *  22  u16  sender's clock, counter
- *  24       fields of the kind
+ *  24       body, which depends on the kind
  *
- *   ping (1)      u48 entries in the sender's log · optional sum · from compatibility level 5, optionally after the sum:
+ *   ping (1)      u48 number of entries in the sender's log · optional sum · then, optionally, at compatibility level 5 or higher:
  *                 u8 1 if the sum is only a placeholder · for each node to probe (rumour): u8 length · node id
- *   pong (129)    nothing, or sum, or sum · condition
+ *   pong (129)    optional sum · optional condition (only after a sum)
  *   sum           Merkle hash of the partitions that both nodes own: u32 high · u32 low · u32 count
- *   condition     u48 wall ms of the sender's machine · u8 flags: 1 `vouches`, 2 `takesRecords`, 4 the sum is only a
+ *   condition     u48 sender's system time in ms · u8 flags: 1 `vouches`, 2 `takesRecords`, 4 the sum is only a
  *                 placeholder, 8 `takesMessages`, 16 `isNew`, 32 `isMovingHomes`, 64 `lacksRegion`, 128 `hasSlowDisk`
  *                 (a node ignores flags that it doesn't know) · u32 its epoch · u32 partitions to fetch ·
  *                 u32 records to hand over · optionally `lag` or, from level 5, `parts` (told apart by their length)
- *   lag           behind another region: u32 ms · u32 partitions
+ *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions
  *   parts         u8 flags that say which fields follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming
- *   naming        u8 flags: 1 `seesNamed`, 2 `isFit`, 4 `isAsked` · u48 term · u8 length · node id, or none
+ *   naming        the Sentinel master: u8 flags: 1 `seesNamed`, 2 `isFit`, 4 `isAsked` · u48 term · u8 length · node id, or none
  *   refused (134) u8 code length · code · message (UTF-8)
  *
  * `Ping`, `NodeCondition` and `Naming` in messages.ts explain the fields and flags. The other message kinds
  * are described in the files that encode them. Requests have kind numbers below 128.
  *
- * Records have the same bytes as on disk, and are not copied on receipt. Every length is checked before use. Invalid bytes throw
+ * Records use their on-disk encoding, and are not copied on receipt. Every length is checked before use. Invalid bytes throw
  * `FRAME_INVALID`, `RECORD_INVALID` or `FORMAT_UNSUPPORTED`.
  */
 
@@ -113,18 +113,18 @@ const replies = new FormTable<Reply>([
   ...forwardReplies,
 ]);
 
-/** Encodes a request into a frame of its own, without its `longTailOf`. */
+/** Encodes a request as one frame. A large payload (`longTailOf`) is omitted, and must be sent after the frame. */
 export function encodeRequest(header: MessageHeader, request: Request & Traced): Uint8Array {
   const frame = requests.encode(header, request);
   return request.traceparent === undefined ? frame : withTraceparent(frame, request.traceparent);
 }
 
-/** Encodes a reply into a frame of its own, without its `longTailOf`. */
+/** Encodes a reply as one frame. A large payload (`longTailOf`) is omitted, and must be sent after the frame. */
 export function encodeReply(header: MessageHeader, reply: Reply): Uint8Array {
   return replies.encode(header, reply);
 }
 
-/** Decodes one frame. Records in the result are views into it. */
+/** Decodes one frame. Records in the result are views into the frame, not copies. */
 export function decodeMessage(bytes: Uint8Array): Message {
   const header = readHeader(bytes);
   const kind = bytes[1] ?? 0;
@@ -155,7 +155,8 @@ function decodePing(bytes: Uint8Array): Ping {
   const hasSum = reader.uint8() === 0;
   const rumours: NodeId[] = [];
   while (reader.restBytes > 0) {
-    if (rumours.length > limits.membersMax) throw invalidFrame('more rumours than a cluster has members');
+    if (rumours.length > limits.membersMax)
+      throw invalidFrame('a heartbeat lists more nodes to probe than a cluster can have');
     rumours.push(nodeIdIn(shortText.read(reader)));
   }
   return { ...ping, ...(hasSum ? shared : {}), rumours };
@@ -207,7 +208,7 @@ function optionalBytesOf(condition: NodeCondition): number {
   );
 }
 
-/** The first flag is the lowest bit. */
+/** Packs flags into a bit field, with the first flag in the lowest bit. */
 function bitsOf(...flags: readonly boolean[]): number {
   return flags.reduce((bits, flag, index) => bits | (Number(flag) << index), 0);
 }

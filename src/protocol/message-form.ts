@@ -1,8 +1,9 @@
 /**
- * Declarative message codecs: the fields of each message are described once for both ends, in byte order after the header,
- * big-endian. Puts, gets and their replies have faster, specialized code (request-codec.ts), since every client waits for them.
+ * Declarative message codecs. Each message lists its fields once, in wire order, and both the encoder and the decoder are derived from that
+ * list. Fields follow the header and are big-endian. Puts, gets and their replies are on the hot path, so they have faster, hand-written
+ * codecs (request-codec.ts).
  *
- * Each length is checked before use, and a list may fill the rest of the frame.
+ * Every length is checked before use. A list at the end of a message extends to the end of the frame.
  */
 
 import { isNodeId, type NodeId } from '../core/config.ts';
@@ -17,14 +18,14 @@ import { beginFrame, bodyReader, invalidFrame, headerBytes, type MessageHeader }
 /** The codec for one kind of message. */
 export interface MessageForm<Message extends { readonly kind: string }> {
   readonly kind: Message['kind'];
-  /** The number of the kind in the header. */
+  /** The number that identifies this kind in the message header. */
   readonly number: number;
   encode(header: MessageHeader, message: Message): Uint8Array;
   /** Throws `FRAME_INVALID`, or `RECORD_INVALID` for an invalid record. Records and keys are views into the frame. */
   decode(frame: Uint8Array): Message;
 }
 
-/** The codec for a message with custom encoding functions. */
+/** Creates a codec from hand-written encode and decode functions. */
 export function formOf<Message extends { readonly kind: string }>(
   kind: Message['kind'],
   number: number,
@@ -46,11 +47,11 @@ export class FormTable<Message extends { readonly kind: string }> {
 
   encode(header: MessageHeader, message: Message): Uint8Array {
     const form = this.#byKind.get(message.kind);
-    assert(form !== undefined, 'every kind of message has a form');
+    assert(form !== undefined, 'every message kind must have a codec');
     return form.encode(header, message);
   }
 
-  /** Throws like `MessageForm.decode`. */
+  /** Throws the same errors as `MessageForm.decode`. */
   decode(frame: Uint8Array): Message {
     const form = this.#byNumber[frame[1] ?? 0];
     if (form === undefined) throw invalidFrame(`message kind ${frame[1]} is unknown`);
@@ -70,7 +71,7 @@ type FieldsOfKind<Message, Kind> = Message extends { readonly kind: infer Known 
     : never
   : never;
 
-/** The codecs of several kinds: the number of each, and its fields. */
+/** Creates codecs from a table that gives the number and the fields of each message kind. */
 export function formsOf<Message extends { readonly kind: string }>(table: {
   readonly [Kind in Message['kind']]: readonly [number: number, fields: FieldsOfKind<Message, Kind>];
 }): readonly FieldForm<Message>[] {
@@ -91,7 +92,7 @@ export function formsOf<Message extends { readonly kind: string }>(table: {
   });
 }
 
-/** Length of a message's frame. */
+/** The length of a message's frame, in bytes. */
 export function frameBytes<Message extends { readonly kind: string }>(
   forms: readonly FieldForm<Message>[],
   message: Message,
@@ -117,17 +118,17 @@ export const sum: Field<VersionSum> = {
   read: (reader) => ({ high: reader.uint32(), low: reader.uint32(), count: reader.uint32() }),
 };
 
-/** The rest of the frame. */
+/** Encodes a key that fills the rest of the frame. */
 export const key: Field<Uint8Array> = {
   bytes: ({ length }) => length,
   write: (writer, value) => writer.bytes(value),
   read: (reader) => {
-    if (reader.restBytes === 0) throw invalidFrame('a message without its key');
+    if (reader.restBytes === 0) throw invalidFrame('the key is missing from the message');
     return reader.bytes(reader.restBytes);
   },
 };
 
-/** A record begins with its length. */
+/** Encodes a record. It needs no length prefix, because a record begins with its own length. */
 export const record: Field<StoredRecord> = {
   bytes: ({ length }) => length,
   write: (writer, value) => writer.range(value),
@@ -136,17 +137,17 @@ export const record: Field<StoredRecord> = {
 
 /** Throws `FRAME_INVALID` unless the text is a node id. */
 export function nodeIdIn(text: string): NodeId {
-  if (!isNodeId(text)) throw invalidFrame('a node without a node id');
+  if (!isNodeId(text)) throw invalidFrame('the message contains an invalid node id');
   return text;
 }
 
-/** The JSON object that fills the rest of the frame. Throws `FRAME_INVALID`. */
+/** Parses the rest of the frame as a JSON object. Throws `FRAME_INVALID` if it is not one. */
 export function jsonIn(reader: FieldReader): Readonly<Partial<Record<string, unknown>>> {
   try {
     const value: unknown = JSON.parse(new TextDecoder().decode(reader.bytes(reader.restBytes)));
     if (typeof value === 'object' && value !== null) return Object.fromEntries(Object.entries(value));
   } catch {
-    // Reported below, like JSON that is not an object.
+    // Fall through to the error below.
   }
-  throw invalidFrame('a message that is not a JSON object');
+  throw invalidFrame('the message body is not a JSON object');
 }

@@ -1,6 +1,6 @@
 /**
- * The 24-byte header of every internode message, described in message-codec.ts, and a reader and a
- * writer for the fields after it. The reader checks every length before use.
+ * Reads and writes the 24-byte header of internode messages, whose layout is in message-codec.ts. Also provides a reader and a writer for
+ * the fields after the header. The reader checks every length before use.
  */
 
 import { readUint16, readUint32, readUint48, writeUint16, writeUint32, writeUint48 } from '../core/bytes.ts';
@@ -14,16 +14,16 @@ export const headerBytes = 24;
 
 export interface MessageHeader {
   readonly epoch: number;
-  /** The requester's incarnation, in a request and in its reply. */
+  /** The requester's incarnation. The reply echoes it. */
   readonly incarnation: number;
   readonly sequence: number;
-  /** The requester's monotonic time, 16 bits, from which the receiver computes the travel time of a request. */
+  /** The requester's monotonic time as a 16-bit tick count. The receiver uses it to estimate how long the request was in transit. */
   readonly sentTick: number;
-  /** The sender's greatest clock reading. */
+  /** The highest reading of the sender's hybrid logical clock. */
   readonly clock: HlcTime;
 }
 
-/** Makes a frame with its header, and space for its fields. */
+/** Allocates a frame with `fieldBytes` bytes after the header, and writes the header. */
 export function newFrame(header: MessageHeader, kind: number, fieldBytes: number): Uint8Array {
   const bytes = takeBytes(headerBytes + fieldBytes);
   bytes[0] = protocolVersion;
@@ -39,11 +39,12 @@ export function newFrame(header: MessageHeader, kind: number, fieldBytes: number
 
 /** Reads the header of a frame; throws `FRAME_INVALID` or `FORMAT_UNSUPPORTED`. */
 export function readHeader(bytes: Uint8Array): MessageHeader {
-  if (bytes.length < headerBytes) throw invalidFrame(`${bytes.length} bytes are too few for a message`);
+  if (bytes.length < headerBytes)
+    throw invalidFrame(`the frame has ${bytes.length} bytes, too few for a message header`);
   if (bytes[0] !== protocolVersion) {
     throw new StoreError(
       'FORMAT_UNSUPPORTED',
-      `message version ${bytes[0]}; this node speaks ${protocolVersion}`,
+      `unsupported message version ${bytes[0]}; this node supports version ${protocolVersion}`,
     );
   }
   return {
@@ -59,7 +60,7 @@ export function invalidFrame(message: string): StoreError {
   return new StoreError('FRAME_INVALID', message);
 }
 
-/** Reads the fields after the header. */
+/** Returns a reader for the fields after the header. */
 export function bodyReader(frame: Uint8Array): FieldReader {
   return new FieldReader(frame, headerBytes, invalidFields);
 }
@@ -68,7 +69,7 @@ function invalidFields(fault: string, frame: Uint8Array): StoreError {
   return invalidFrame(`message kind ${frame[1]} ${fault}`);
 }
 
-/** Makes a frame with its header. The caller writes its fields. */
+/** Like `newFrame`, but returns a writer for the fields after the header. */
 export function beginFrame(header: MessageHeader, kind: number, fieldBytes: number): FieldWriter {
   return new FieldWriter(newFrame(header, kind, fieldBytes), headerBytes);
 }

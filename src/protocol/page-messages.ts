@@ -1,4 +1,7 @@
-/** Asks for missing B+tree pages (core/pages/page-tree.ts) by name. Sent only at compatibility levels that store collections as trees. */
+/**
+ * The RPC that fetches missing B+tree pages (core/pages/page-tree.ts) by name. It is sent only at compatibility levels that store
+ * collections as trees.
+ */
 
 import { nameBytes, type PageName } from '../core/pages/page-name.ts';
 import { isTreeName, type TreeName } from '../core/pages/tree-name.ts';
@@ -11,24 +14,24 @@ export interface GetPagesRequest {
   readonly kind: 'get-pages';
   readonly timeoutMs: number;
   readonly tree: TreeName;
-  /** At most `pagesPerRequest`. */
+  /** The pages to fetch; at most `pagesPerRequest`. */
   readonly names: readonly PageName[];
 }
 
-/** The requested pages that the receiver has, as far as they fit into one message; at least one. */
+/** The requested pages that the replica has, up to the message size limit. The first page is included whatever its size. */
 export interface PagesReply {
   readonly kind: 'pages';
   readonly records: readonly StoredRecord[];
 }
 
-/** About 250 KiB in most cases. */
+/** Maximum pages per request. The reply is then typically about 250 KiB. */
 export const pagesPerRequest = 256;
 
 const tree: Field<TreeName> = {
   ...shortText,
   read: (reader) => {
     const text = shortText.read(reader);
-    if (!isTreeName(text)) throw invalidFrame('a page request with an invalid tree name');
+    if (!isTreeName(text)) throw invalidFrame('a page request has an invalid tree name');
     return text;
   },
 };

@@ -2,8 +2,9 @@
  * The encoding of Paxos prepare (`claim`) and promise (`claimed`) messages. Their header is described in message-codec.ts. Big-endian.
  *
  *   5    claim      u32 timeout ms · u32 CRC-32 of the run · run of prepares (core/record/entry-run.ts)
- *   133  claimed    for each prepare: u48 floor of its partition · u8 flags (1 a record follows, 2 ask for the
- *                   record, 4 a refusal follows, 8 a cutoff follows) · u48 eviction cutoff · its record or refusal (request-codec.ts)
+ *   133  claimed    for each prepare: u48 floor of its partition · u8 flags (1 a record follows, 2 fetch the
+ *                   record separately, 4 a refusal follows, 8 a cutoff follows) · u48 eviction cutoff ·
+ *                   its record or refusal (request-codec.ts)
  *
  * A run is a batch of records. The floor is the tombstone GC watermark.
  */
@@ -72,12 +73,12 @@ function decodePromise(bytes: Uint8Array): PromiseReply {
   const refusals: RefusedRecord[] = [];
   while (reader.restBytes > 0) {
     const index = records.length;
-    if (index >= limits.keysAtOnceMax) throw invalidFrame(`replies to more than ${index} prepares`);
+    if (index >= limits.keysAtOnceMax) throw invalidFrame(`a Paxos promise has more than ${index} entries`);
     floorsMs.push(reader.uint48());
     const flags = reader.uint8();
     const what = flags & ~cutoffFollows;
     cutoffsMs.push(flags === what ? 0 : reader.uint48());
-    if (what > refusalFollows || what === 3) throw invalidFrame(`unknown reply ${what} to a prepare`);
+    if (what > refusalFollows || what === 3) throw invalidFrame(`a Paxos promise has invalid flags ${what}`);
     if (what === refusalFollows) refusals.push({ index, ...readRefusal(reader) });
     if (what === askForRecord) unsure.add(index);
     records.push(what === recordFollows ? readRecord(bytes, reader) : undefined);

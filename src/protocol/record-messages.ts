@@ -1,11 +1,11 @@
 /**
- * Messages that distribute and vote on the cluster record (the cluster's configuration). Nodes answer them whatever their epoch. They
- * are rare, so their body is JSON.
+ * Messages that distribute and vote on the cluster record (the cluster's configuration). They are accepted in any epoch. They are rare, so
+ * their body is JSON.
  *
  *   26 record   u32 timeout ms · {"step":"ask"} or "tell", "prepare", "accept", with its other fields
  *  154 record   {"version":7,"disk":"k3f9xa",…}
  *
- * compat(level 1): a record with a higher compatibility level is sent as `{"later":{…}}`, so that releases without levels refuse it.
+ * compat(level 1): a record above compatibility level 1 is sent as `{"later":{…}}`, so that releases that predate levels reject it.
  * Otherwise they would drop its new fields and vote for the rest, and one version could exist with two different contents.
  */
 
@@ -29,19 +29,19 @@ export type RecordRequest = RecordStep & { readonly kind: 'record'; readonly tim
 
 export interface RecordReply extends Omit<Voter, 'id'> {
   readonly kind: 'record';
-  /** The sender's record, if the requester's may be older. */
+  /** The sender's cluster record, included if the requester's copy may be older. */
   readonly record?: ClusterRecord;
-  /** Whether the promise was given, or the proposal accepted. */
+  /** Whether the prepare or accept succeeded. */
   readonly isTaken: boolean;
   /** The members that the sender can reach. */
   readonly hears: readonly NodeId[];
   /** The sender's software version; earlier releases leave it out. */
   readonly program?: string | undefined;
-  /** Whether the operator decides when the compatibility level rises. */
+  /** Whether the sender is configured for manual upgrades, in which only an operator raises the compatibility level. */
   readonly awaitsOperator?: boolean;
   /** The highest ballot that the sender has promised. */
   readonly promised?: Ballot;
-  /** The proposal that the sender accepted before. */
+  /** The last proposal that the sender accepted. */
   readonly accepted?: Proposal;
 }
 
@@ -66,11 +66,11 @@ function decodeRecordRequest(bytes: Uint8Array): RecordRequest {
   const base = { kind: 'record', timeoutMs } as const;
   if (step === 'ask') return { ...base, step };
   if (step === 'tell') return { ...base, step, record: recordIn(record) };
-  if (typeof version !== 'number') throw invalidFrame('a vote without a version');
+  if (typeof version !== 'number') throw invalidFrame('a cluster record request has no version');
   if (step === 'prepare') return { ...base, step, version, ballot: ballotIn(ballot) };
   if (step === 'accept')
     return { ...base, step, version, ballot: ballotIn(ballot), record: recordIn(record) };
-  throw invalidFrame('an unknown kind of cluster record request');
+  throw invalidFrame('unknown kind of cluster record request');
 }
 
 function encodeRecordReply(header: MessageHeader, reply: RecordReply): Uint8Array {
@@ -81,12 +81,12 @@ function encodeRecordReply(header: MessageHeader, reply: RecordReply): Uint8Arra
   return beginFrame(header, recordKinds.reply, text.length).bytes(text).frame;
 }
 
-/** Throws like `decodeRecordRequest`. */
+/** Throws `FRAME_INVALID` or `RECORD_INVALID`. */
 function decodeRecordReply(bytes: Uint8Array): RecordReply {
   const fields = jsonIn(bodyReader(bytes));
   const { record, disk, isFirstDisk, isTaken, hears, program, awaitsOperator } = fields;
   const { promised, ballot, accepted } = fields;
-  if (typeof disk !== 'string') throw invalidFrame('a vote without a disk');
+  if (typeof disk !== 'string') throw invalidFrame('a cluster record reply has no disk id');
   return {
     kind: 'record',
     disk,
@@ -127,7 +127,7 @@ function ballotIn(value: unknown): Ballot {
   const { round, node, incarnation }: { readonly [name in keyof Ballot]?: unknown } =
     typeof value === 'object' && value !== null ? value : {};
   if (!isWhole(round) || !isWhole(incarnation) || typeof node !== 'string' || !isNodeId(node)) {
-    throw invalidFrame('a ballot without a round or a node');
+    throw invalidFrame('a ballot must have a valid round, node id and incarnation');
   }
   return { round, node, incarnation };
 }

@@ -3,7 +3,7 @@
  *
  *    1  u8         kind, plus 64
  *   24  55 × u8    `traceparent` of the span, ASCII
- *   79             fields of the kind
+ *   79             message body
  */
 
 import { headerBytes, invalidFrame } from './message-frame.ts';
@@ -18,7 +18,7 @@ export function isTraced(kind: number): boolean {
   return (kind & tracedBit) !== 0 && (kind & replyBit) === 0;
 }
 
-/** Adds a span to a frame. Throws `FRAME_INVALID` for an invalid `traceparent`. */
+/** Returns a copy of the frame with the `traceparent` inserted. Throws `FRAME_INVALID` if the `traceparent` is malformed. */
 export function withTraceparent(frame: Uint8Array, traceparent: string): Uint8Array {
   if (!traceparentForm.test(traceparent)) throw invalidFrame('a span has an invalid traceparent');
   const traced = new Uint8Array(frame.length + traceparentBytes);
@@ -29,13 +29,14 @@ export function withTraceparent(frame: Uint8Array, traceparent: string): Uint8Ar
   return traced;
 }
 
-/** Takes the span out of a frame. Throws `FRAME_INVALID`. */
+/** Splits a traced frame into the original frame and its `traceparent`. Throws `FRAME_INVALID` if the `traceparent` is malformed. */
 export function withoutTraceparent(traced: Uint8Array): {
   readonly frame: Uint8Array;
   readonly traceparent: string;
 } {
   const traceparent = new TextDecoder().decode(traced.subarray(headerBytes, fieldsStart));
-  if (!traceparentForm.test(traceparent)) throw invalidFrame(`message kind ${traced[1]} has no traceparent`);
+  if (!traceparentForm.test(traceparent))
+    throw invalidFrame(`a traced message of kind ${traced[1]} has no valid traceparent`);
   const frame = new Uint8Array(traced.length - traceparentBytes);
   frame.set(traced.subarray(0, headerBytes));
   frame[1] = (traced[1] ?? 0) & ~tracedBit;

@@ -1,7 +1,7 @@
 /**
- * The watch RPC, a long poll. A node sends it to a replica while clients wait for a key to change. The replica replies with its
- * version's fingerprint (timestamp and checksum) as soon as that differs from `known`. Like pub/sub RPCs, it is valid in every
- * configuration epoch.
+ * The watch RPC, a long poll. A node sends it to a replica while clients wait for a key to change. The replica replies with the fingerprint
+ * (timestamp and checksum) of its version as soon as the fingerprint differs from `known`. Like the pub/sub RPCs, a watch is independent of
+ * the configuration epoch.
  */
 
 import { Fingerprints, fingerprintWords } from '../core/record/fingerprint.ts';
@@ -10,10 +10,10 @@ import { formsOf, timeoutMs, token } from './message-form.ts';
 
 export interface WatchRequest {
   readonly kind: 'watch';
-  /** After this time without a change, the replica replies with the known version. */
+  /** If the key does not change within this time, the replica replies with the unchanged fingerprint. */
   readonly timeoutMs: number;
   readonly token: Token;
-  /** The fingerprint of one version. */
+  /** The fingerprint of the version that the requester already knows. */
   readonly known: Fingerprints;
 }
 

@@ -146,5 +146,5 @@ test('files that peers would refuse are refused at the start, with all that is w
   assert.equal(code, 2, stderr);
   assert.match(stderr, /n1-expired\.crt expired on .*: renew it/);
   assert.match(stderr, /n1\.key does not belong to the certificate/);
-  assert.match(stderr, /n1-expired\.crt was signed by CN=mini-dynamo test ca, which is not among/);
+  assert.match(stderr, /n1-expired\.crt was signed by CN=mini-dynamo test ca, which is not in the ca file/);
 });

@@ -271,7 +271,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
 
   test('a corrupt link is refused with its reason, and the page continues', async () => {
     await begin('#seed=7&steps=cluster+3+n=3;put');
-    await says('This link is invalid: its end is missing.');
+    await says('This link is invalid: it is truncated.');
     await begin('#seed=7&steps=cluster+1000000+n=3+r=2+w=2;put+n1+a+b&hash=0123456789abcdef');
     await says('the number of nodes must be an integer from 1 to 9');
     await page.locator('#lesson').selectOption('write-and-read');

@@ -41,7 +41,7 @@ describe('a scenario file', () => {
     );
     assert.match(
       refusalOf((plan) => ({ ...plan, faults: { kils: true } })),
-      /^plan\.json: plan\.faults\.kils is not a setting here; allowed are kills, powerLosses, /,
+      /^plan\.json: plan\.faults\.kils is not a known setting; the allowed settings are kills, powerLosses, /,
     );
     assert.match(
       refusalOf((plan) => ({ ...plan, workload: undefined })),
@@ -51,7 +51,7 @@ describe('a scenario file', () => {
       refusalOf((plan) => ({ ...plan, partitions: 3 })),
       /partitions is 3, but must be a power of two/,
     );
-    assert.throws(() => parseScenario('{', 'plan.json'), /^StoreError: plan\.json is not JSON/);
+    assert.throws(() => parseScenario('{', 'plan.json'), /^StoreError: plan\.json is not valid JSON/);
     assert.throws(() => parseScenario('{"seed":1,"seed":2}', 'plan.json'), /seed is given twice/);
     assert.throws(() => parseScenario('7', 'plan.json'), /plan\.json: the file is 7, but must be an object/);
   });

@@ -46,11 +46,11 @@ test('each defect that peers would refuse is reported, with the file and the rem
   for (const [texts, problem] of [
     [textsOf('n1', { key: textsOf('n2').key }), /^key does not belong to the certificate$/],
     [textsOf('n1-expired'), /^cert expired on Nov .* GMT: renew it$/],
-    [textsOf('n1-other-ca'), /^cert was signed by CN=mini-dynamo test other-ca, which is not among/],
-    [textsOf('n2'), /^cert names DNS:n2; its subjectAltName must have DNS:n1$/],
+    [textsOf('n1-other-ca'), /^cert was signed by CN=mini-dynamo test other-ca, which is not in the ca file/],
+    [textsOf('n2'), /^cert is issued for DNS:n2; its subjectAltName must include DNS:n1$/],
     [
       textsOf('n1-wildcard'),
-      /^cert names DNS:\*, DNS:\*\.nodes\.example; its subjectAltName must have DNS:n1$/,
+      /^cert is issued for DNS:\*, DNS:\*\.nodes\.example; its subjectAltName must include DNS:n1$/,
     ],
     [
       textsOf('n1-server-only'),
@@ -76,7 +76,7 @@ test('each defect that peers would refuse is reported, with the file and the rem
 
 test('all problems are reported together', () => {
   const problems = problemsOf(textsOf('n1-expired', { key: 'none', ca: 'none' }), ['n2']);
-  assert.match(problems, /^ca has no .*\nkey has no .*\ncert expired .*\ncert names DNS:n1;/);
+  assert.match(problems, /^ca has no .*\nkey has no .*\ncert expired .*\ncert is issued for DNS:n1;/);
 });
 
 test('a certificate without its intermediate CA does not chain to the root', () => {
@@ -88,7 +88,7 @@ test('a certificate without its intermediate CA does not chain to the root', () 
   // Nodes with such files would start, and then refuse each other.
   assert.match(
     problemsOf(textsOf('n2-by-middle', { ca: middle }), ['n2']),
-    /^ca has CN=mini-dynamo test middle, but not CN=mini-dynamo test ca, which signed it: add /,
+    /^ca contains CN=mini-dynamo test middle, but not its issuer CN=mini-dynamo test ca: add /,
   );
   const { ca } = textsOf('n1');
   assert.equal(problemsOf(textsOf('n2-by-middle', { cert: leaf, ca: middle + ca }), ['n2']), '');
@@ -102,7 +102,7 @@ test('a certificate is trusted until it expires, or until the last CA that could
   assert.equal(problemsOf(texts), '');
   assert.match(
     problemsOf(texts, ['n1'], endOf(texts.ca)),
-    /^ca has the authority CN=mini-dynamo test short-ca, which expired on .* GMT: renew it$/,
+    /^ca contains the CA certificate CN=mini-dynamo test short-ca, which expired on .* GMT: renew it$/,
   );
   const several = texts.ca + textsOf('n1').ca;
   assert.equal(trustedUntilMs({ ...texts, ca: several }), endOf(texts.ca), 'another authority does not help');

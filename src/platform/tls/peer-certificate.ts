@@ -1,10 +1,9 @@
 /**
  * Determines which nodes a certificate is valid for, and whether a node's own certificate files are usable.
  *
- * A certificate is valid for a node if its subjectAltName has the node's id (`DNS:n1`), or a host that only this node has in the
- * nodes file. Wildcards and the common name are ignored, since with one certificate for all nodes, any node could impersonate
- * another. Every defect that would make peers refuse the certificate is found at startup, where the error message can give all
- * details.
+ * A certificate is valid for a node if its subjectAltName has the node's id (`DNS:n1`), or a host that only this node has in the nodes
+ * file. Wildcards and the common name are ignored, since with one certificate for all nodes, any node could impersonate another. Every
+ * problem that would make peers reject the certificate is detected at startup, when the error message can give full details.
  */
 
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
@@ -14,36 +13,36 @@ import type { NodeId } from '../../core/config.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { chainOf, expiryOf } from './certificate-chain.ts';
 
-/** The text of the files. */
+/** The contents of a node's PEM files. */
 export interface CredentialTexts {
-  /** The CA certificates; undefined if the other ends verify the certificate with their system's trust store. */
+  /** The CA certificates; undefined if remote ends verify the certificate against their system trust store. */
   readonly ca: string | undefined;
   readonly cert: string;
   readonly key: string;
 }
 
-/** A defect of a file. `problem` continues a sentence that begins with the path of the file. */
+/** A problem with one file. The error message is the file's path followed by `problem`. */
 export interface CredentialProblem {
   readonly file: keyof CredentialTexts;
   readonly problem: string;
-  /** Whether the defect goes away with time. */
+  /** Whether the problem is temporary, such as a certificate that is not valid yet. */
   readonly passes?: boolean;
 }
 
 const serverUse = '1.3.6.1.5.5.7.3.1';
 const clientUse = '1.3.6.1.5.5.7.3.2';
 
-/** The names of a node that certificates may contain. */
+/** The names by which a certificate may identify a node. */
 export interface NamedNode {
   readonly id: NodeId;
   readonly host: string;
-  /** The node itself; for a worker, the node to which it belongs, whose certificate it shares. */
+  /** The node's own id or, for a worker process, the id of its parent node. Workers share the parent's certificate. */
   readonly machine: NodeId;
 }
 
 /**
- * The names under which a certificate is valid for each node: the node's id, its machine's id, and its host, unless another machine
- * has the same host. A `former` member with the same host does not affect the names of a current member.
+ * Returns a function that lists the names a node's certificate may use: the node's id, its machine's id, and its host. A host that several
+ * machines share is excluded. Sharing a host with a `former` member does not exclude it for a current member.
  */
 export function certificateNames(
   members: readonly NamedNode[],
@@ -69,7 +68,7 @@ function namesAmong(nodes: readonly NamedNode[]): ReadonlyMap<NodeId, readonly s
   return names;
 }
 
-/** Whether a certificate has one of these names, literally. */
+/** Whether a certificate contains one of these names. Wildcards do not match. */
 export function speaksFor(certificate: X509Certificate, names: readonly string[]): boolean {
   return names.some((name) =>
     isIP(name) === 0
@@ -78,14 +77,14 @@ export function speaksFor(certificate: X509Certificate, names: readonly string[]
   );
 }
 
-/** The names in a certificate, for a message. */
+/** Formats the names in a certificate for an error message. */
 export function namesOf(certificate: X509Certificate): string {
-  return certificate.subjectAltName ?? 'nobody (it has no subjectAltName)';
+  return certificate.subjectAltName ?? 'no host (it has no subjectAltName)';
 }
 
 /**
- * All defects of a node's files; empty if other ends will accept the files. A certificate for peers must have one of the node's
- * `names`. If `names` is undefined, the certificate is for clients, which may know the node by any name.
+ * Returns all problems with a node's files; empty if remote ends will accept them. A certificate used between nodes must contain one of the
+ * node's `names`. `names` is undefined for the certificate presented to clients, which may know the node by any name.
  */
 export function credentialProblems(
   texts: CredentialTexts,
@@ -112,18 +111,18 @@ export function credentialProblems(
   const last = certificates.at(-1) ?? certificate;
   if (!endsAtRoot && authorities.includes(last)) {
     inFile('ca')(
-      `has ${oneLine(last.subject)}, but not ${oneLine(last.issuer)}, which signed it: ` +
+      `contains ${oneLine(last.subject)}, but not its issuer ${oneLine(last.issuer)}: ` +
         'add the rest of the chain, up to the root CA',
     );
   } else if (!endsAtRoot) {
     inFile('cert')(
-      `was signed by ${oneLine(certificate.issuer)}, which is not among the authorities of the ca file; ` +
+      `was signed by ${oneLine(certificate.issuer)}, which is not in the ca file; ` +
         'append any intermediate CAs to the certificate file',
     );
   }
   for (const authority of certificates.slice(1)) {
     const file = authorities.includes(authority) ? 'ca' : 'cert';
-    checkTime(file, authority, `has the authority ${oneLine(authority.subject)}, which `);
+    checkTime(file, authority, `contains the CA certificate ${oneLine(authority.subject)}, which `);
   }
   return problems;
 }
@@ -131,12 +130,14 @@ export function credentialProblems(
 function certificateProblems(certificate: X509Certificate, names: readonly string[] | undefined): string[] {
   const problems: string[] = [];
   if (names !== undefined && !speaksFor(certificate, names)) {
-    problems.push(`names ${namesOf(certificate)}; its subjectAltName must have ${namesWanted(names)}`);
+    problems.push(
+      `is issued for ${namesOf(certificate)}; its subjectAltName must include ${namesWanted(names)}`,
+    );
   }
   const uses: readonly string[] | undefined = certificate.keyUsage;
   if (names === undefined) {
     if (uses !== undefined && !uses.includes(serverUse))
-      problems.push('is not for servers: see its extendedKeyUsage');
+      problems.push('is not valid for server use: its extendedKeyUsage must include serverAuth');
   } else if (uses !== undefined && !(uses.includes(serverUse) && uses.includes(clientUse))) {
     problems.push(
       'is not valid for both server and client use: its extendedKeyUsage must be serverAuth and clientAuth',
@@ -146,8 +147,8 @@ function certificateProblems(certificate: X509Certificate, names: readonly strin
 }
 
 /**
- * Wall time at which other ends begin to refuse the certificate: its own expiry, or the expiry of an
- * authority above it. Without a `ca`, other ends are assumed to trust the same authorities as Node.
+ * The wall-clock time at which the certificate stops being trusted: the earliest expiry in its chain. If there is no `ca`, remote ends are
+ * assumed to trust the root certificates bundled with Node.js.
  */
 export function trustedUntilMs({ ca, cert }: CredentialTexts): number {
   const ignored = (): void => undefined;
@@ -157,7 +158,7 @@ export function trustedUntilMs({ ca, cert }: CredentialTexts): number {
   return chainOf(certificate, between, authorities).expiresMs;
 }
 
-/** For example `DNS:n1 or IP:10.0.0.1`, the notation of openssl. */
+/** Formats names in OpenSSL's notation, for example `DNS:n1 or IP:10.0.0.1`. */
 export function namesWanted(names: readonly string[]): string {
   return names.map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`).join(' or ');
 }
@@ -196,7 +197,7 @@ function privateKeyIn(text: string, report: (problem: string) => void): KeyObjec
   }
 }
 
-/** OpenSSL puts each part of a name on its own line. */
+/** Formats a distinguished name on one line. OpenSSL puts each attribute on its own line. */
 function oneLine(name: string): string {
   return name.replaceAll('\n', ', ');
 }

@@ -84,12 +84,12 @@ describe('a peer is refused, and told why,', () => {
     [
       'whose certificate belongs to another node',
       'n3',
-      /that n1 presented to n2 names DNS:n3: it must have DNS:n1$/,
+      /that n1 presented to n2 is issued for DNS:n3: its subjectAltName must include DNS:n1$/,
     ],
     [
       'whose certificate names all nodes by a wildcard',
       'n1-wildcard',
-      /names DNS:\*, DNS:\*\.nodes\.example: it must have DNS:n1$/,
+      /is issued for DNS:\*, DNS:\*\.nodes\.example: its subjectAltName must include DNS:n1$/,
     ],
     ['whose certificate is for servers only', 'n1-server-only', /extendedKeyUsage must be/],
   ];
@@ -385,7 +385,7 @@ describe('the end that dials', () => {
       async (left, right) => {
         await left.observer.untilLogged(
           'peer.refused',
-          /that n2 presented to n1 names DNS:n3: it must have DNS:n2/,
+          /that n2 presented to n1 is issued for DNS:n3: its subjectAltName must include DNS:n2/,
         );
         await right.observer.untilLogged('peer.refused-us', /CERTIFICATE_REFUSED/);
         assert.equal(left.transport.isConnected(n2), false);

@@ -1,13 +1,13 @@
 /**
- * Mutual TLS between nodes: the proof of identity that precedes the handshake of `handshake.ts`.
+ * Mutual TLS between nodes. It authenticates a connection before the peer handshake of `handshake.ts` begins.
  *
- * Both ends present a certificate. It must be signed by a CA in the receiver's `ca` file, and must be valid for the node id that the
- * sender claims in its handshake hello (`peer-certificate.ts`), so only the holder of n3's key can be n3. An inbound connection with
- * a bad certificate is refused only after its hello, so that the reason can be sent and appears in the logs of both nodes. The
- * dialling end sends its hello only after the other end has presented a valid certificate.
+ * Both ends present a certificate. It must be signed by a CA in the receiver's `ca` file, and must be valid for the node id that the sender
+ * claims in its hello message (`peer-certificate.ts`). So only the holder of n3's key can connect as n3. An inbound connection with a bad
+ * certificate is refused only after its hello, so that the reason can be sent back and appears in the logs of both nodes. The dialling node
+ * sends its hello only after the other node has presented a valid certificate.
  *
- * The first byte of a TLS connection is its record type, which differs from the first byte of a plain peer and of any plain client. The TLS
- * handshake has the same time limit as the plain one.
+ * TLS connections are recognised by their first byte, the TLS record type, which no plaintext peer or client sends first. The TLS handshake
+ * has the same timeout as the peer handshake.
  */
 
 import type { Socket } from 'node:net';
@@ -22,14 +22,14 @@ import { TlsAcceptor } from './tls-acceptor.ts';
 import type { TlsCredentials } from './tls-credentials.ts';
 import { describeCertificateError, isNotTls } from './tls-error.ts';
 
-/** `optional` also allows plain connections, in both directions, while a cluster changes over to TLS. */
+/** `optional` also allows plaintext connections, inbound and outbound, while a cluster migrates to TLS. */
 export type PeerTlsMode = 'required' | 'optional';
 
 export interface PeerTlsOptions {
   readonly self: NodeId;
   readonly mode: PeerTlsMode;
   readonly credentials: TlsCredentials;
-  /** The names that are valid in the certificate of a node. */
+  /** Returns the names by which a certificate may identify the node `id`. */
   readonly names: (id: NodeId) => readonly string[];
   readonly clock: Clock;
   /** `limits.handshakeTimeoutMs` by default. */
@@ -39,7 +39,7 @@ export interface PeerTlsOptions {
 /** Receives the outcome of `accept`. */
 export interface PeerTlsAcceptor {
   readonly onChannel: (channel: PeerChannel) => void;
-  /** A connection failed before it became a channel. `address` is the other end's address. */
+  /** Called when a connection fails before it becomes a channel. `address` is the remote address. */
   readonly onFailed: (address: string, reason: string) => void;
 }
 
@@ -55,7 +55,7 @@ export class PeerTls {
   readonly mode: PeerTlsMode;
   readonly #options: PeerTlsOptions;
   readonly #handshakes: TlsAcceptor;
-  /** If TLS is optional: peers whose last reply was not in TLS. */
+  /** Peers that answered the last connection attempt in plaintext. Used only if TLS is optional. */
   readonly #withoutTls = new Set<NodeId>();
   #acceptor: PeerTlsAcceptor | undefined;
 
@@ -67,19 +67,19 @@ export class PeerTls {
       credentials,
       clock,
       handshakeTimeoutMs,
-      // `judge` refuses bad certificates, because it can tell the other end the reason.
+      // `judge` rejects bad certificates later, when it can send the reason to the peer.
       asking: { requestCert: true, rejectUnauthorized: false },
       onSecure: (socket) => this.#onSecure(socket),
       onFailed: (address, reason) => this.#acceptor?.onFailed(address, reason),
     });
   }
 
-  /** Accepts connections from now on. */
+  /** Starts accepting connections. */
   start(acceptor: PeerTlsAcceptor): void {
     this.#acceptor = acceptor;
   }
 
-  /** Closes connections that are not channels yet, and stops accepting. */
+  /** Stops accepting connections, and closes those that are still in the TLS handshake. */
   stop(): void {
     this.#acceptor = undefined;
     this.#handshakes.stop();
@@ -89,7 +89,7 @@ export class PeerTls {
     return this.#options.credentials.current().expiresMs;
   }
 
-  /** Dials with TLS. If TLS is optional and the last attempt found a peer without it, dials plainly. */
+  /** Dials a peer with TLS. Falls back to plaintext if TLS is optional and the peer did not speak TLS on the last attempt. */
   dial(address: PeerAddress): PeerChannel {
     if (this.#withoutTls.delete(address.id)) return dialPlainly(address);
     const socket = connect({
@@ -111,13 +111,13 @@ export class PeerTls {
     return { socket, readyEvent: 'secureConnect', judge: (id) => this.#judge(socket, id) };
   }
 
-  /** Accepts a plain connection from a peer. Unless TLS is optional, the peer is refused with the reason. */
+  /** Accepts a plaintext connection from a peer. If TLS is required, the peer handshake then fails with `TLS_REQUIRED`. */
   acceptPlain(socket: Socket): PeerChannel {
     const channel = acceptPlainly(socket);
     return this.mode === 'optional' ? channel : { ...channel, judge: (id) => this.#refusePlain(id) };
   }
 
-  /** Takes over an unread connection that starts with `tlsFirstByte`. */
+  /** Takes over a connection whose first byte, still unread, is `tlsFirstByte`. */
   accept(raw: Socket): void {
     if (this.#acceptor === undefined) raw.destroy();
     else this.#handshakes.accept(raw);
@@ -142,8 +142,8 @@ export class PeerTls {
     const wanted = names(id);
     if (speaksFor(certificate, wanted)) return undefined;
     const message =
-      `the certificate that ${id} presented to ${self} names ${namesOf(certificate)}: ` +
-      `it must have ${namesWanted(wanted)}`;
+      `the certificate that ${id} presented to ${self} is issued for ${namesOf(certificate)}: ` +
+      `its subjectAltName must include ${namesWanted(wanted)}`;
     return { code: 'CERTIFICATE_REFUSED', message };
   }
 

@@ -1,8 +1,8 @@
 /**
- * Runs the TLS handshakes of accepted connections, of peers and of clients.
+ * Runs the server side of TLS handshakes, for both peers and clients.
  *
- * Each handshake has a time limit. The number of unfinished ones is limited, and the oldest is closed first, so that an attacker with many
- * silent connections can't keep others out. Each handshake uses the current certificate files.
+ * Each handshake has a timeout. If too many handshakes are pending, the oldest is closed, so that an attacker with many idle connections
+ * can't lock others out. Each handshake uses the current certificate files.
  */
 
 import type { Socket } from 'node:net';
@@ -13,27 +13,27 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { describeSocketError } from '../network/socket-error.ts';
 import type { Credentials, TlsCredentials } from './tls-credentials.ts';
 
-/** Type of the first record of every TLS connection: a handshake. */
+/** The first byte of every TLS connection: the record type of a handshake. */
 export const tlsFirstByte = 0x16;
 
 export interface TlsAcceptorOptions {
   readonly credentials: TlsCredentials;
-  /** Whether the other end is asked for a certificate, and whether it is refused without a valid one. */
+  /** Whether to request a client certificate, and whether to reject connections without a valid certificate. */
   readonly asking: Pick<TlsOptions, 'requestCert' | 'rejectUnauthorized'>;
   readonly clock: Clock;
   /** `limits.handshakeTimeoutMs` by default. */
   readonly handshakeTimeoutMs?: number | undefined;
-  /** Takes over an encrypted connection. */
+  /** Receives the connection once its handshake has succeeded. */
   readonly onSecure: (socket: TLSSocket) => void;
-  /** A handshake has failed. `address` is the other end's address. */
+  /** Called when a handshake fails. `address` is the remote address. */
   readonly onFailed: (address: string, reason: string) => void;
 }
 
 export class TlsAcceptor {
   readonly #options: TlsAcceptorOptions;
-  /** The server never listens. */
+  /** The TLS server and its credentials. It never listens on a port: accepted sockets are passed to it. */
   #server: { readonly server: Server; readonly credentials: Credentials } | undefined;
-  /** Connections with an unfinished handshake by `connectionKey`, the oldest first. */
+  /** Connections with a pending handshake, keyed by `connectionKey`, oldest first. */
   readonly #unfinished = new Map<string, { readonly raw: Socket; readonly cancelTimer: CancelTimer }>();
 
   constructor(options: TlsAcceptorOptions) {
@@ -45,7 +45,7 @@ export class TlsAcceptor {
     for (const { raw } of this.#unfinished.values()) raw.destroy();
   }
 
-  /** Takes over an unread connection that starts with `tlsFirstByte`. */
+  /** Takes over a connection whose first byte, still unread, is `tlsFirstByte`. */
   accept(raw: Socket): void {
     const { remoteAddress } = raw;
     if (remoteAddress === undefined) {
@@ -60,7 +60,7 @@ export class TlsAcceptor {
       raw.destroy();
     };
     const cancelTimer = this.#options.clock.startTimer(timeoutMs, () =>
-      fail(`the TLS handshake was not complete within ${timeoutMs} ms`),
+      fail(`the TLS handshake did not complete within ${timeoutMs} ms`),
     );
     this.#unfinished.set(key, { raw, cancelTimer });
     raw.on('error', () => raw.destroy());
@@ -111,7 +111,7 @@ export class TlsAcceptor {
   }
 }
 
-/** Differs between any two open connections. */
+/** Uniquely identifies an open connection. */
 function connectionKey({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }

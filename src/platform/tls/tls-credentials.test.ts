@@ -154,7 +154,8 @@ test('a certificate that does not name the host for clients causes a warning whe
   await use('client');
   clock.aheadMs += networkLimits.peerCertificateCheckMs;
   credentials.current();
-  const warning = /^clients that connect to 127\.0\.0\.1 will refuse .*clients\.crt, which names DNS:client$/;
+  const warning =
+    /^clients that connect to 127\.0\.0\.1 will refuse .*clients\.crt, which is issued for DNS:client$/;
   assert.match(observer.messages('tls.other-name').join(), warning);
   const atStart = new RecordingObserver();
   assert.ok(new TlsCredentials({ ...options, observer: atStart }));

@@ -1,10 +1,10 @@
 /**
- * The credentials of a node: its certificate, the private key, and the authorities that it trusts.
+ * The TLS credentials of a node: its certificate, its private key, and the CAs that it trusts.
  *
- * To renew them, replace their files. When a connection is made, the files are checked (at most every few seconds), and read again if
- * they have changed. If the new files are invalid, an error is logged and the old credentials stay in use, since the three files are
- * not replaced atomically. Invalid files are read again at each check, because a certificate from a CA whose clock is ahead becomes
- * valid with time. Open connections keep the credentials that they started with.
+ * To renew the credentials, replace their files. A new connection triggers a check of the files, at most once every few seconds, and
+ * changed files are reloaded. The three files cannot be replaced atomically, so if they are invalid, an error is logged and the old
+ * credentials stay in use. Invalid files are read again at each check, because a certificate from a CA whose clock is ahead becomes valid
+ * later. Open connections keep the credentials that they started with.
  */
 
 import { readFileSync, statSync } from 'node:fs';
@@ -21,47 +21,47 @@ import { credentialProblems, namesOf, trustedUntilMs, type CredentialTexts } fro
 
 /** Paths of PEM files. */
 export interface CredentialFiles {
-  /** Certificates of the trusted authorities. One of them must have signed the certificate of the other end. */
+  /** The certificates of the trusted CAs. One of them must have signed the remote end's certificate. */
   readonly ca: string | undefined;
-  /** The node's own certificate, followed by the certificates of the authorities between it and `ca`. */
+  /** The node's own certificate, followed by those of any intermediate CAs. */
   readonly cert: string;
   readonly key: string;
 }
 
 export interface TlsCredentialsOptions {
   readonly files: CredentialFiles;
-  /** The names by which peers know the node; undefined for a certificate for clients. */
+  /** The names by which peers know the node; undefined if the certificate is presented to clients. */
   readonly names: readonly string[] | undefined;
-  /** The host that clients are told to use; undefined for a certificate for peers. */
+  /** The host name advertised to clients; undefined if the certificate is presented to peers. */
   readonly clientHost?: string;
   readonly clock: Clock;
   readonly observer: Observer;
 }
 
-/** Valid files, all read at the same time. */
+/** A validated snapshot of the files. */
 export interface Credentials {
-  /** The options for both ends of a connection. */
+  /** The TLS options, for both inbound and outbound connections. */
   readonly tls: SecureContextOptions;
   readonly context: SecureContext;
   readonly certificate: X509Certificate;
-  /** Wall time at which the other end begins to refuse the certificate. */
+  /** The wall-clock time of the earliest expiry in the certificate chain. */
   readonly expiresMs: number;
 }
 
 export class TlsCredentials {
   readonly #options: TlsCredentialsOptions;
   #current: Credentials;
-  /** Identifies the versions of the files in use. */
+  /** A fingerprint of the files in use, to detect changes. */
   #stamp: string;
-  /** The reason why newer files are not in use; empty if there are none. */
+  /** The reason why the last reload failed; empty if the files on disk are in use. */
   #problem = '';
   #lookedMs: number;
 
-  /** Reads the files. Throws `CONFIG_INVALID` with all their defects. */
+  /** Reads the files. If they are invalid, throws `CONFIG_INVALID` with a list of all problems. */
   constructor(options: TlsCredentialsOptions) {
     this.#options = options;
     this.#lookedMs = options.clock.monotonicNow();
-    // The fingerprint is taken first, so that files that change in between are read once more.
+    // Take the fingerprint before reading, so that a file that changes in between is reloaded at the next check.
     this.#stamp = stampOf(pathsOf(options.files));
     this.#current = readCredentials(options);
     this.#warnOfOtherName();
@@ -78,7 +78,7 @@ export class TlsCredentials {
     return this.#current;
   }
 
-  /** Reads the files now, changed or not, and logs the outcome. */
+  /** Reloads the files, even if they are unchanged, and logs the outcome. */
   reload(): void {
     this.#problem = '';
     this.#read(stampOf(pathsOf(this.#options.files)));
@@ -112,22 +112,22 @@ export class TlsCredentials {
   }
 
   /**
-   * Warns if the certificate does not cover the host that clients are told to use. This is not an error, since clients may reach the
-   * node through a proxy, under a name that the node doesn't know.
+   * Warns if the certificate does not cover the host name advertised to clients. This is not an error, since clients may reach the node
+   * through a proxy, under a name that the node doesn't know.
    */
   #warnOfOtherName(): void {
     const { clientHost: host, files, observer } = this.#options;
     if (host === undefined) return;
     const { certificate } = this.#current;
     if ((isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined) return;
-    const message = `clients that connect to ${host} will refuse ${files.cert}, which names ${namesOf(certificate)}`;
+    const message = `clients that connect to ${host} will refuse ${files.cert}, which is issued for ${namesOf(certificate)}`;
     observer.log('warn', 'tls.other-name', message);
   }
 }
 
 function readCredentials({ files, names, clock }: TlsCredentialsOptions): Credentials {
   const problems: string[] = [];
-  /** Whether all defects go away with time. */
+  /** Whether all problems are temporary. */
   let retryable = false;
   const read = (path: string): string => {
     try {
@@ -168,8 +168,8 @@ function readCredentials({ files, names, clock }: TlsCredentialsOptions): Creden
 }
 
 /**
- * Both ends run this program, so they use TLS 1.3 and the cheapest cipher. Sessions are never resumed, since that would admit a
- * peer by a certificate that it has shown earlier.
+ * TLS settings between nodes. Both ends run this program, so they can require TLS 1.3 and prefer the fastest cipher. Session resumption is
+ * disabled, because it would admit a peer without checking its certificate again.
  */
 const rules = {
   minVersion: 'TLSv1.3',

@@ -1,4 +1,4 @@
-/** Describes TLS errors in a sentence with the remedy. Unexpected errors keep OpenSSL's words. */
+/** Turns TLS errors into messages that suggest a fix. Unexpected errors keep OpenSSL's wording. */
 
 import { errnoOf } from '../disk/disk-error.ts';
 
@@ -10,22 +10,22 @@ const certificateErrors: Readonly<Record<string, string>> = {
   UNABLE_TO_GET_ISSUER_CERT: 'it was signed by an authority that is not in the ca file',
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'it was signed by an authority that is not in the ca file',
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'it was signed by an authority that is not in the ca file',
-  CERT_SIGNATURE_FAILURE: 'it was signed by another authority of the same name as the one in the ca file',
+  CERT_SIGNATURE_FAILURE: 'its issuer has the same name as an authority in the ca file, but a different key',
   INVALID_PURPOSE: 'it is not valid for this use: its extendedKeyUsage must be serverAuth and clientAuth',
 };
 
 /** OpenSSL codes for a reply that was not TLS. */
 const notTls =
   /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST|HTTPS_PROXY_REQUEST|RECORD_LAYER_FAILURE)$/;
-/** The prefix of OpenSSL messages: a number, then the function, file and line that found the error. */
+/** Matches an OpenSSL error message. Captures the reason, without the error number and source location. */
 const openSslDetail = /^[0-9A-F]+:error:[0-9A-F]+:SSL routines:[^:]*:([^:]*):.*$/s;
 
-/** Whether the dialled end answered, but not in TLS. */
+/** Whether the error means that the remote end replied with something other than TLS. */
 export function isNotTls(error: Error): boolean {
   return notTls.test(errnoOf(error) ?? '');
 }
 
-/** The reason for refusing a certificate; completes "the certificate: ". */
+/** Explains why a certificate was rejected, given OpenSSL's error code. "It" in the result refers to the certificate. */
 export function describeCertificateError(code: string): string {
   return certificateErrors[code] ?? code;
 }

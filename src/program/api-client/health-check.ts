@@ -4,7 +4,10 @@ import type { Address } from '../address.ts';
 import { requestNode, type NodeRequest } from './node-client.ts';
 import { replyMessage } from './reply-fields.ts';
 
-/** Half the time limit of a container's health check. A shorter timeout would report a slow node on a busy machine as unhealthy. */
+/**
+ * The timeout for a node's reply: half the timeout of a container's health check. A shorter timeout would report a slow node on a busy
+ * machine as unhealthy.
+ */
 const answerTimeoutMs = 5_000;
 
 export type NodeAnswer =
@@ -37,12 +40,12 @@ async function ask(address: Address, path: string, bounds: Bounds): Promise<Node
   if (reply.kind !== 'answered') return { kind: 'silent', message: reply.message };
   if (reply.status === 200) return { kind: 'yes' };
   const message = replyMessage(reply.body) || `status ${reply.status}`;
-  // As text, `/health` has the form `<code>: <message>`.
+  // The plain-text error body of `/health` has the form `<code>: <message>`.
   const [, code] = /^([A-Z_]+): /.exec(message) ?? [];
   return { kind: 'no', message, ...(code && { code }) };
 }
 
-/** A node that a command inspects, with its name for messages. */
+/** A node that a command inspects. `name` identifies it in messages. */
 export interface InspectedNode {
   readonly name: string;
   readonly address: Address;

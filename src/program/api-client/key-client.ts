@@ -1,6 +1,6 @@
 /**
- * Puts, gets and deletes over HTTP, and reads a node's own view of a key, for `smoke`, `demo` and the
- * end-to-end tests.
+ * A small HTTP client for `smoke`, `demo` and the end-to-end tests. It puts, gets and deletes keys, and can read a node's local copy of a
+ * key.
  */
 
 import type { Agent } from 'node:http';
@@ -11,7 +11,7 @@ import { ask, nodeAt } from './typed-request.ts';
 
 const requestTimeoutMs = 10_000;
 
-/** The record of a key on one node's own disk. */
+/** One node's local copy of a key. */
 export type LocalRecord =
   | { readonly kind: 'nothing' }
   | { readonly kind: 'value'; readonly value: Buffer }
@@ -49,7 +49,7 @@ export class KeyClient {
     });
   }
 
-  /** The node's own record of a key, by `POST /internal/get`, which asks no other node. */
+  /** Reads the node's local copy of a key with `POST /internal/get`, which contacts no other node. */
   async localRecord(key: string): Promise<LocalRecord> {
     const answer = await ask(nodeAt(this.#address), 'POST /internal/get', { body: { key } });
     if (!answer.found) return { kind: 'nothing' };
@@ -57,7 +57,7 @@ export class KeyClient {
     return { kind: 'value', value: Buffer.from(answer.record.value, 'base64') };
   }
 
-  /** The number of hints that this node keeps for others. */
+  /** The number of hints that this node stores for other nodes. */
   async hintCount(): Promise<number> {
     return (await ask(nodeAt(this.#address), 'GET /debug/hints')).count;
   }
@@ -76,7 +76,7 @@ export class KeyClient {
   }
 }
 
-/** The status of a reply for a message, with the reason of a failure. */
+/** Formats a reply's status for a message, including the reason if the request failed. */
 export function statusText(reply: NodeReply): string {
   if (reply.kind !== 'answered') return reply.message;
   const body = reply.status >= 400 ? ` ${reply.body.toString('utf8').trim().slice(0, 200)}` : '';

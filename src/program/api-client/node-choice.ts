@@ -5,14 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../address.ts';
 import { healthOf, type NodeAnswer } from './health-check.ts';
 
-/** Nodes are probed in their order for this long, and then all at once. */
+/** How long nodes are probed one at a time, in order of preference. After that, all are probed concurrently. */
 const preferenceMs = 1_000;
-/** Generous, because a distant or busy node can take seconds to open a TLS connection. */
+/** The timeout of a probe. It is generous, because a distant or busy node can take seconds to open a TLS connection. */
 const probeTimeoutMs = 15_000;
 
 export type Probed =
   | { readonly kind: 'found'; readonly address: Address }
-  /** The reason for each address, in their order. */
+  /** No node answered. `messages` has the error for each address, in order. */
   | { readonly kind: 'silent'; readonly messages: readonly string[] };
 
 /** The first healthy node in the order of `addresses`; if none is found quickly, any node that answers. */
@@ -31,7 +31,7 @@ export async function firstAnswering(addresses: readonly Address[]): Promise<Pro
       if ((await Promise.race([probe(address), preferenceOver]))?.kind === 'yes')
         return { kind: 'found', address };
     }
-    // A node with a full disk still serves reads.
+    // Fall back to any node that answers. An unhealthy node may still be useful: with a full disk, it still serves reads.
     return await new Promise<Probed>((resolve, reject) => {
       const messages = addresses.map(async (address) => {
         const answer = await probe(address);

@@ -1,9 +1,10 @@
 /**
- * Sends one HTTP request to one node, for the commands.
+ * Sends a single HTTP request from the CLI to a node.
  *
- * The outcome matters to writers: after `unreachable` nothing was sent, so another node may be asked instead;
- * after `unanswered` the write may have been carried out. The path is sent unchanged, while `fetch` would
- * resolve `/kv/..` to `/`.
+ * There are two kinds of failure, and the difference matters for writes. `unreachable` means that nothing was sent, so the request can be
+ * retried on another node. `unanswered` means that the write may have been executed.
+ *
+ * This module does not use `fetch`, which normalises paths and would turn `/kv/..` into `/`.
  */
 
 import { Buffer } from 'node:buffer';
@@ -16,8 +17,8 @@ import type { Address } from '../address.ts';
 import { ownAuthorization } from './login.ts';
 
 /**
- * The HTTP or HTTPS request function for an address, with its options. A static `import` would also load Node's WebSocket support,
- * which accounts for half the run time of a health check.
+ * Returns the HTTP or HTTPS request function for an address, and its options. The module is loaded with `getBuiltinModule` because a static
+ * `import` would also load Node's WebSocket support, doubling the run time of a health check.
  */
 function clientFor(address: Address): {
   readonly request: typeof httpRequest;
@@ -28,7 +29,7 @@ function clientFor(address: Address): {
   return { request: process.getBuiltinModule('node:https').request, options: encryptionOf(address) };
 }
 
-/** The options of a TLS connection to an address; none without TLS. */
+/** The TLS connection options for an address; empty if it does not use TLS. */
 export function encryptionOf({
   tls = {},
 }: Address): Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'checkServerIdentity'> {
@@ -47,18 +48,18 @@ export function encryptionOf({
 export interface NodeRequest {
   readonly method: string;
   readonly path: string;
-  /** Without `authorization` the request is sent as the user of this process; with an empty value it is sent unauthenticated. */
+  /** Request headers. `authorization` defaults to this process's credentials. Set it to an empty string to send no credentials. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
-  /** Timeout for the whole exchange. */
+  /** Timeout for the request and its complete response. */
   readonly timeoutMs: number;
-  /** Keeps connections open over several requests; by default each request has its own. */
+  /** An agent that reuses connections. By default, each request opens a new connection. */
   readonly agent?: Agent | undefined;
   /** Aborts the request. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Keeps connections to a node open. The caller destroys it. */
+/** Creates an agent that reuses connections to a node. The caller must destroy it. */
 export function keepAliveAgent({ tls }: Address, connectionsMax = Number.POSITIVE_INFINITY): Agent {
   const http = process.getBuiltinModule(tls === undefined ? 'node:http' : 'node:https');
   return new http.Agent({ keepAlive: true, maxSockets: connectionsMax });
@@ -74,7 +75,7 @@ export type NodeReply =
   | { readonly kind: 'unreachable'; readonly message: string }
   | { readonly kind: 'unanswered'; readonly message: string };
 
-/** The path of a key, with every byte percent-encoded that a URL could misread. */
+/** The URL path of a key. All bytes except letters, digits, `_`, `~` and `-` are percent-encoded. */
 export function keyPath(key: Uint8Array): string {
   let path = '/kv/';
   for (const byte of key) {

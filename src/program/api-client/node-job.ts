@@ -1,7 +1,7 @@
 /**
  * Runs a long job on a node: one request starts it, and further requests poll it until it finishes.
  *
- * The job continues if this command is interrupted, and the node refuses a second job of the same kind meanwhile.
+ * The job continues if this command is interrupted. While it runs, the node rejects another job of the same kind.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -15,7 +15,7 @@ import { reports, type JobName, type Report } from './routes.ts';
 const pollMs = 200;
 const giveUpAfterMs = 60_000;
 
-/** Starts a job and resolves to its report; throws `CommandFailure` when it is refused or fails. */
+/** Starts a job and resolves to its report. Throws `CommandFailure` if the job is rejected or fails. */
 export async function runJob<Name extends JobName>(
   node: InspectedNode,
   job: Name,
@@ -25,7 +25,7 @@ export async function runJob<Name extends JobName>(
   return await followJob(node, job, await ask(node, `POST /debug/${job}`, input), onProgress);
 }
 
-/** Resolves to the report of a job that was started; throws `CommandFailure` when it fails. */
+/** Polls a running job and resolves to its final report. Throws `CommandFailure` if the job fails. */
 export async function followJob<Name extends JobName>(
   node: InspectedNode,
   job: Name,
@@ -34,14 +34,15 @@ export async function followJob<Name extends JobName>(
 ): Promise<Report<Name>> {
   for (let heardMs = performance.now(); ;) {
     const said = await tryToAsk(node.address, `GET /debug/${job}`);
-    // The job continues while its node is too busy to answer.
+    // Keep polling: the node may be too busy to answer while the job is still running.
     if (said.kind === 'unanswered' && performance.now() < heardMs + giveUpAfterMs) {
       await sleep(pollMs);
       continue;
     }
     heardMs = performance.now();
     const told = toldBy(node, said);
-    if (told.number !== begun.number) throw new CommandFailure(`${node.name} has restarted meanwhile`);
+    if (told.number !== begun.number)
+      throw new CommandFailure(`${node.name} restarted while the job was running`);
     if (told.state === 'failed') throw new CommandFailure(`${node.name}: ${told.error}`);
     if (told.state !== 'running') return reports[job].parse(told);
     // Some jobs report only when they finish.

@@ -7,10 +7,10 @@ import { CommandFailure } from '../command-failure.ts';
 import { loginVariable } from './login.ts';
 import type { NodeReply } from './node-client.ts';
 
-/** The reason for refusing an answer that `parseReply` cannot read. */
+/** The error message for a reply that `parseReply` cannot parse. */
 export const foreignReply = 'the reply is not from a mini-dynamo node of this version';
 
-/** Reads an answer by `schema`; undefined if the answer does not fit it. */
+/** Parses a JSON reply and validates it against `schema`. Returns undefined if it is invalid. */
 export function parseReply<Schema extends z.ZodType>(
   body: Uint8Array,
   schema: Schema,
@@ -24,24 +24,24 @@ export function parseReply<Schema extends z.ZodType>(
   return schema.safeParse(value).data;
 }
 
-/** The fields of a JSON object; empty for any other answer. */
+/** The fields of a reply that is a JSON object; empty for any other reply. */
 export function replyFields(body: Uint8Array): ReadonlyMap<string, unknown> {
   try {
     const value: unknown = JSON.parse(Buffer.from(body).toString('utf8'));
     return new Map(typeof value === 'object' && value !== null ? Object.entries(value) : []);
   } catch {
-    // The answer is plain text.
+    // The reply is plain text.
     return new Map();
   }
 }
 
-/** The `message` of an answer, or the whole answer if it has none. */
+/** The `message` field of a reply, or the whole body if there is no such field. */
 export function replyMessage(body: Uint8Array): string {
   const message = replyFields(body).get('message');
   return typeof message === 'string' ? message : Buffer.from(body).toString('utf8').trim();
 }
 
-/** Describes an error answer, JSON or text, in one sentence. */
+/** Formats an error reply, JSON or plain text, as a message for the user. */
 export function describeRefusal(status: number, body: Uint8Array): string {
   const fields = replyFields(body);
   const code = fields.get('code');

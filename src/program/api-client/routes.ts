@@ -13,7 +13,7 @@ const { id, quorum, members } = clusterFiguresSchema.shape;
 
 const answers = {
   ...answerTable,
-  // Only the fields that commands need. Nodes of earlier releases report these too.
+  // Validate only the fields that commands need, which nodes of earlier releases also report.
   'GET /debug/cluster': z.object({
     id,
     quorum: quorum.pick({ w: true }),
@@ -32,7 +32,7 @@ const jobs = {
     folder: z.string(),
     files: z.array(z.object({ path: z.string().transform(checkDiskPath), bytes: z.number() })),
     replicas: z.number(),
-    /** Earlier releases report the compatibility level only in the record. */
+    /** The compatibility level. Earlier releases omit this field, and report the level only in `record`. */
     level: z.number().optional(),
     record: z.looseObject({}).transform((value): ClusterRecord => parseRecord(JSON.stringify(value))),
   }),

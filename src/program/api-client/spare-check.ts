@@ -7,12 +7,15 @@ import type { Address } from '../address.ts';
 import { requestNode } from './node-client.ts';
 import { parseReply } from './reply-fields.ts';
 
-/** The node queries all other nodes first, for up to the timeout of a request. */
+/** The timeout for the reply. Before it replies, the node queries all other nodes, which can take as long as its request timeout. */
 const answerTimeoutMs = 5_000;
 
 export type SpareAnswer = z.infer<typeof spareSchema>;
 
-/** Undefined when the node does not answer. compat(0.1.0): `unknown` for that release, which has no such page. */
+/**
+ * Queries `/spare`. Resolves to undefined if the node does not answer. compat(0.1.0): that release lacks the endpoint, so the result is
+ * `unknown`.
+ */
 export async function spareAnswer(address: Address): Promise<SpareAnswer | 'unknown' | undefined> {
   const reply = await requestNode(address, { method: 'GET', path: '/spare', timeoutMs: answerTimeoutMs });
   if (reply.kind !== 'answered') return undefined;

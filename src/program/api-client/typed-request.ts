@@ -7,14 +7,14 @@ import { requestNode, type NodeRequest } from './node-client.ts';
 import { checkLogin, describeRefusal, foreignReply, parseReply } from './reply-fields.ts';
 import { routes, type AnswerTo, type RouteName } from './routes.ts';
 
-/** Generous, so that a slow node on a busy machine is not reported as unhealthy. */
+/** The timeout for GET requests. It is generous, so that a slow node on a busy machine is not reported as unhealthy. */
 const pageTimeoutMs = 5_000;
-/** A POST may need consensus among the members, which takes several round trips. */
+/** The timeout for POST requests. They may need consensus among the members, which takes several round trips. */
 const changeTimeoutMs = 30_000;
 
 export interface Input {
   readonly query?: Readonly<Record<string, string>>;
-  /** Sent as JSON. */
+  /** The request body, which is sent as JSON. */
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly agent?: NodeRequest['agent'];
@@ -25,7 +25,9 @@ export type Said<Answer> =
   | { readonly kind: 'refused'; readonly status: number; readonly message: string }
   | { readonly kind: 'unreachable' | 'unanswered'; readonly message: string };
 
-/** Sends a request and returns its outcome, which may be a refusal or no reply. Throws `LoginFailure`. */
+/**
+ * Sends a request and returns its outcome: a reply, an error status, or no reply. Throws `LoginFailure` if the credentials are rejected.
+ */
 export async function tryToAsk<Name extends RouteName>(
   address: Address,
   route: Name,
@@ -50,7 +52,10 @@ export async function tryToAsk<Name extends RouteName>(
   return answer === undefined ? { kind: 'refused', status, message: foreignReply } : { kind: 'told', answer };
 }
 
-/** Requests an optional page: undefined if the node refuses or does not reply. Throws `LoginFailure`. */
+/**
+ * Like `ask`, but resolves to undefined if the node returns an error or does not reply. Throws `LoginFailure` if the credentials are
+ * rejected.
+ */
 export async function pageOf<Name extends RouteName>(
   address: Address,
   route: Name,
@@ -60,7 +65,7 @@ export async function pageOf<Name extends RouteName>(
   return said.kind === 'told' ? said.answer : undefined;
 }
 
-/** Sends a request and returns the reply. Throws `CommandFailure` if the node refuses or does not reply. */
+/** Sends a request and returns the reply. Throws `CommandFailure` if the node returns an error or does not reply. */
 export async function ask<Name extends RouteName>(
   node: InspectedNode,
   route: Name,
@@ -75,7 +80,7 @@ export function toldBy<Answer>(node: InspectedNode, said: Said<Answer>): Answer 
   throw new CommandFailure(`${node.name}${what}${said.message}`);
 }
 
-/** A node that is known by its address alone. */
+/** An `InspectedNode` that uses its address as its name. */
 export function nodeAt(address: Address): InspectedNode {
   return { name: formatAddress(address), address };
 }
