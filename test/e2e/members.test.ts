@@ -257,8 +257,8 @@ test('up brings back those that joined, and nobody who has left', async () => {
   const { configPath } = cluster.local;
   const serving = ['serve', '--id', 'n3', '--config', configPath, '--data-dir', folder];
   const back = await runCommand(serving);
-  assert.match(`${back.stdout}${back.stderr}`, /n3 is no member .* and has handed over its data/);
+  assert.match(`${back.stdout}${back.stderr}`, /n3 is no longer a member .* and has handed over its data/);
   const dead = await runCommand(serving);
   assert.equal(dead.code, 2);
-  assert.match(dead.stderr, /n3 is no member .* --join and an empty data directory/);
+  assert.match(dead.stderr, /n3 is no longer a member .* --join and an empty data directory/);
 });

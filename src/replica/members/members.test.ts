@@ -51,7 +51,7 @@ test('a node joins, gets its share with all records, and leaves again', () =>
     await until(stage, () => !stage.machine(4).isRunning);
     await assert.rejects(
       stage.machine(4).start(),
-      /no member of the cluster any more.* empty data directory/,
+      /no longer a member of the cluster.* empty data directory/,
     );
   }));
 
@@ -229,7 +229,7 @@ test('after most members are permanently lost, the rest continue with the data t
     await until(stage, () => !stage.machine(1).isRunning);
     await assert.rejects(
       stage.machine(1).start(),
-      /no member .* it was removed while it was cut off, according to n[45]/,
+      /no longer a member .* it was removed while it was cut off, according to n[45]/,
     );
   }));
 
@@ -259,7 +259,10 @@ test('a node that was removed while it was cut off learns that on its return, an
     assert.ok(stage.machine(3).isServing);
     network.heal();
     await until(stage, () => !stage.machine(3).isRunning);
-    await assert.rejects(stage.machine(3).start(), /n3 is no member .* it was removed while it was cut off/);
+    await assert.rejects(
+      stage.machine(3).start(),
+      /n3 is no longer a member .* it was removed while it was cut off/,
+    );
   }));
 
 test('nodes that join at the same moment all get in, however slow the members are', () =>

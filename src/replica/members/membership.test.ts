@@ -248,7 +248,7 @@ test('without a majority a change fails with a reason', async () => {
   cluster.isUp = (id) => id === n1;
   await assert.rejects(
     cluster.settled(cluster.of(n1).change(weigh(2))),
-    /a majority of n1, n2, n3 .*silent: n2, n3\): .*remove --help/,
+    /a majority of n1, n2, n3 .*unreachable: n2, n3\): .*remove --help/,
   );
 });
 
@@ -293,7 +293,7 @@ test('a member exits when peers with a later record reject it as unknown, unless
   assert.equal(cluster.gone.length, 1);
   assert.match(
     cluster.gone[0] ?? '',
-    /^n3 is no member of the cluster any more: .* according to n1, .* version 2 /,
+    /^n3 is no longer a member of the cluster: .* according to n1, .* version 2 /,
   );
 });
 

@@ -1,12 +1,12 @@
 /**
  * Consensus on the cluster record (members, partition owners and shared settings), and this node's switch to each new version.
  *
- * Any member may propose the next version. A majority of the members that own partitions decides, by single-decree Paxos for each version.
- * Votes are persisted before they are sent (core/ring/ballot.ts). There is neither a leader nor a log. A member that is behind fetches the
- * record from the peer that mentioned a later version.
+ * Any member may propose the next version. Each version is chosen by single-decree Paxos among the members that own partitions. Votes are
+ * persisted before they are sent (core/ring/ballot.ts). There is neither a leader nor a log. A member that is behind fetches the record
+ * from the peer that mentioned a later version.
  *
- * A rebalance completes automatically: once all new owners have fetched their data, some member proposes a version without the former
- * owners, and later a version without the members that have left.
+ * A rebalance completes automatically: once all new owners have fetched their data, a member proposes a version without the former owners.
+ * A later version drops the members that have left.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -51,9 +51,9 @@ import { LevelRise, type LevelRiseOptions } from './level-rise.ts';
 export interface MembershipOptions {
   readonly config: NodeConfig;
   readonly file: ClusterFile;
-  /** The record derived from the nodes file, which applies until the members choose another. */
+  /** The initial cluster record, derived from the nodes file. It applies until the members choose a new version. */
   readonly founded: ClusterRecord;
-  /** This node as a voter. */
+  /** This node's identity in Paxos votes. */
   readonly voter: Voter & { readonly incarnation: number };
   readonly clock: Clock;
   readonly random: Random;
@@ -66,34 +66,34 @@ export interface MembershipOptions {
   readonly spokenBy: LevelRiseOptions['spokenBy'];
   readonly isNew: LevelRiseOptions['isNew'];
   readonly adoptedId: LevelRiseOptions['adoptedId'];
-  /** The groups that the nodes file names. */
+  /** The key groups listed in the nodes file. */
   readonly groups?: readonly string[] | undefined;
-  /** The version of this program, for operators. */
+  /** The software version, reported to operators. */
   readonly program?: string | undefined;
   /** Switches the node to a new cluster record. `save` must resolve before the node serves requests under that record. */
   readonly serve: (record: ClusterRecord, save: () => Promise<void>) => Promise<void>;
-  /** The edit, if any, that is due because of another region, or because keys are moving to another home region. */
+  /** Returns the pending multi-region edit, if any: an edit triggered by another region, or by keys moving to a new home region. */
   readonly editOfRegions?: (record: ClusterRecord) => RecordEdit | undefined;
-  /** See `Store.forgetFloors`. */
+  /** Resets all tombstone GC watermarks; see `Store.forgetFloors`. */
   readonly forgetFloors?: () => Promise<void>;
   /** Called when this node has left the cluster, or was removed. */
   readonly onGone: (reason: string) => void;
 }
 
-/** The number of heartbeats after which the next member tries to finish a change. */
+/** Staggers automatic changes: each member waits this many heartbeats longer than the previous member before it proposes one. */
 const heartbeatsBetweenMembers = 8;
 
-/** How long a change is retried while other members' changes keep winning. Commands wait for 30 seconds. */
+/** The maximum time to retry a change that keeps losing to other members' changes. It is below the 30-second timeout of CLI commands. */
 const changeMsMax = 25_000;
 
-/** Derives the next version from the current one. Throws if the change is not allowed. */
+/** Derives the next version of the cluster record from the current version. Throws if the change is not allowed. */
 export type RecordEdit = (record: ClusterRecord) => ClusterRecord;
 
 export class Membership {
   readonly levelRise: LevelRise;
   readonly #options: MembershipOptions;
   #record: ClusterRecord;
-  /** The latest version that this node has heard of. */
+  /** The latest version of the record known to this node, which may not have switched to it yet. */
   #latest: ClusterRecord;
   #taking: Promise<void> | undefined;
   /** This node's proposals run sequentially, since concurrent proposals would outbid each other. */
@@ -108,9 +108,12 @@ export class Membership {
   #isFinishing = false;
   /** The number of consecutive heartbeats at which an automatic change was due. */
   #heartbeatsDue = 0;
-  /** Since when peers with a later record have rejected this node as unknown; undefined while it reaches a majority. */
+  /** When peers first rejected this node as a non-member, in monotonic time. Cleared once this node reaches a majority. */
   #strangerSinceMs: number | undefined;
-  /** When the wait for each removed member started, in monotonic time: its last contact, or the start of this process. */
+  /**
+   * For each removed member, the monotonic time since which the cluster has waited for it to return: its last contact, or the start of this
+   * process.
+   */
   readonly #awaitedSinceMs = new Map<NodeId, number>();
   readonly #stopping = new AbortController();
 
@@ -133,7 +136,7 @@ export class Membership {
     this.#superseded.abort();
   }
 
-  /** Answers another member. Rejects if a vote can't be made durable. */
+  /** Handles a member's request about the cluster record. Rejects if a vote can't be persisted. */
   async answer(request: RecordStep): Promise<RecordReply> {
     const { config, voter, isUp, program } = this.#options;
     const { disk, isFirstDisk } = voter;
@@ -173,21 +176,21 @@ export class Membership {
   }
 
   /**
-   * Handles a peer that rejects this node as unknown, and whose cluster record has version `recordVersion`. If that is a later version,
-   * this node was removed while it was unreachable, and exits. But this node keeps running while it reaches a majority of the members that
-   * it knows: a peer that dropped all those members without a majority belongs to another cluster.
+   * Handles a peer that rejects this node as a non-member. If the peer's record (`recordVersion`) is newer than this node's, this node was
+   * removed while it was unreachable, so it exits. The exception is when this node still reaches a majority of its known members. In that
+   * case the peer changed the membership without a majority, and now belongs to a different cluster.
    */
   unknownTo(peer: NodeId, recordVersion: number): void {
     if (recordVersion <= this.#latest.version) return;
     this.#endUnlessTogether(
-      `${this.#options.config.id} is no member of the cluster any more: it was removed while it was cut off, according to ${peer}, ` +
-        `which serves version ${recordVersion} of the cluster record`,
+      `${this.#options.config.id} is no longer a member of the cluster: it was removed while it was cut off, according to ${peer}, ` +
+        `which has version ${recordVersion} of the cluster record`,
     );
   }
 
   /**
-   * Handles the removal of this region by another region. A majority of the members shuts the whole region down by choosing the next
-   * version of the record (`RegionPeers.dueEdit`). Without a majority this node exits alone.
+   * Called when `region` has removed this node's region. If a majority of the members is up, they shut down the whole region through a new
+   * version of the record (`RegionPeers.dueEdit`). Otherwise this node exits on its own.
    */
   givenUpBy(region: string): void {
     this.#endUnlessTogether(this.#endOfRegion(region));
@@ -195,7 +198,7 @@ export class Membership {
 
   #endOfRegion(by: string): string {
     const { here = '' } = this.#record.regions ?? {};
-    return `${this.#options.config.id} exits because ${by} has removed its region, ${here}: ${by} continues without it`;
+    return `${this.#options.config.id} exits because ${by} has removed its region, ${here}, from the cluster`;
   }
 
   /** Shuts this node down after a grace period, unless a majority of the members is up. */
@@ -209,7 +212,7 @@ export class Membership {
     onGone(reason);
   }
 
-  /** True if enough members are up to decide on a change. Then this node still belongs to the cluster. */
+  /** True if a majority of the voters is up. If so, this node still belongs to the cluster, and any pending shutdown is cancelled. */
   #hasMajority(): boolean {
     const hasMajority = canDecide(this.#record, this.#options.isUp);
     if (hasMajority) this.#strangerSinceMs = undefined;
@@ -253,12 +256,12 @@ export class Membership {
     }
   }
 
-  /** One attempt at a change; undefined if it is not known to have succeeded. */
+  /** Makes one attempt at a change. Returns undefined if the attempt failed or its outcome is unknown. */
   async #propose(edit: RecordEdit, tried: Set<string>): Promise<ClusterRecord | undefined> {
     const { diskOf, voter } = this.#options;
     await this.#taking;
     const base = this.#record;
-    // Another member has completed an earlier attempt.
+    // Another member has already completed one of this node's earlier proposals.
     if (tried.has(recordText(base))) return base;
     const wanted = edit(base);
     if (wanted === base) return base;
@@ -279,7 +282,7 @@ export class Membership {
   }
 
   #stoppedEarly(): StoreError {
-    const message = `${this.#options.config.id} is stopping; the change may still be applied: ask another node`;
+    const message = `${this.#options.config.id} is stopping, but the change may still be applied; check its status on another node`;
     return new StoreError('STOPPING', message);
   }
 
@@ -306,7 +309,7 @@ export class Membership {
     this.#isFinishing = true;
     void step()
       .catch((error: unknown) => {
-        // Another member has made the change, or a later heartbeat retries it.
+        // Harmless: either another member has made the change, or a later heartbeat will retry it.
         observer.log('info', 'members.not-finished', errorMessageOf(error));
       })
       .finally(() => {
@@ -314,12 +317,12 @@ export class Membership {
       });
   }
 
-  /** Resolves once this node has switched to the latest version that it knows. */
+  /** Adopts `record` if it is newer. Resolves once this node has switched to the latest known version. */
   #learn(record: ClusterRecord): Promise<void> {
     if (record.version > this.#latest.version) this.#latest = record;
     this.#taking ??= this.#take()
       .catch((error: unknown) => {
-        // A node that stops need not save the record: it learns the record again after its restart.
+        // Ignore a failed save during shutdown: the node learns the record again after it restarts.
         if (!this.#stopping.signal.aborted) throw error;
       })
       .finally(() => {
@@ -345,12 +348,12 @@ export class Membership {
         this.#stopping.abort();
         const why = wasRemoved
           ? ': it was removed while it was cut off, and has handed over its data'
-          : `, since version ${record.version} of its record`;
-        onGone(`${config.id} is no member of the cluster any more${why}`);
+          : `, as of version ${record.version} of the cluster record`;
+        onGone(`${config.id} is no longer a member of the cluster${why}`);
         return;
       }
       if (isIn(record.removed) && !wasRemoved) {
-        const message = `${config.id} was removed while it was cut off: it hands over the data that the other nodes lack, and then exits`;
+        const message = `${config.id} was removed while it was cut off; it will hand over any data that the other nodes lack, and then exit`;
         observer.count('members.came-back');
         observer.log('warn', 'members.removed', message);
       }
@@ -376,12 +379,12 @@ export class Membership {
       observer.count('members.records');
       const members = record.members.map(({ id }) => id).join(', ');
       const { version, level, id } = record;
-      const message = `serves version ${version} of the cluster record, at compatibility level ${level}; members: ${members}`;
+      const message = `switched to version ${version} of the cluster record, at compatibility level ${level}; members: ${members}`;
       observer.log('info', 'members.changed', message, { version, level, ...(id && { clusterId: id }) });
     }
   }
 
-  /** Repeats a save until it succeeds: requests wait until the record is on disk. */
+  /** Retries `save` until it succeeds. Requests are blocked until the record is on disk. */
   async #insist(save: () => Promise<void>): Promise<void> {
     const { clock, observer, config } = this.#options;
     for (;;) {
@@ -390,7 +393,7 @@ export class Membership {
         return;
       } catch (error) {
         if (this.#stopping.signal.aborted) throw error;
-        const message = `the cluster record can't be saved, and requests wait: ${errorMessageOf(error)}`;
+        const message = `failed to save the cluster record; requests are blocked until a retry succeeds: ${errorMessageOf(error)}`;
         observer.log('error', 'members.not-saved', message);
         await sleep(clock, config.timing.heartbeatMs, this.#stopping.signal);
       }
@@ -418,7 +421,9 @@ export class Membership {
     return votes === undefined ? undefined : record;
   }
 
-  /** The replies of a majority that promised or accepted; undefined without a majority. */
+  /**
+   * Sends a prepare or accept to all voters. Resolves to the positive replies once they form a majority, or to undefined if they never do.
+   */
   async #askVoters(base: ClusterRecord, step: RecordStep): Promise<readonly RecordReply[] | undefined> {
     const voters = votersOf(base);
     const taken: (RecordReply & Voter)[] = [];
@@ -445,13 +450,13 @@ export class Membership {
     return reply.kind === 'record' ? reply : undefined;
   }
 
-  /** Sends the record to all members, including those that have left, and resolves once this node has switched to it. */
+  /** Sends the record to all old and new members, and to removed members that are up. Resolves once this node has switched to it. */
   async #spread(base: ClusterRecord, record: ClusterRecord): Promise<void> {
     const awaited = (base.removed ?? []).filter(({ id }) => this.#options.isUp(id));
     const ids = new Set([...base.members, ...awaited, ...record.members].map(({ id }) => id));
     ids.delete(this.#options.voter.id);
     const told = [...ids].map((id) => this.#ask(id, { step: 'tell', record }));
-    // Switching cancels this node's RPCs of the former epoch, so notify the other members first.
+    // Switching cancels this node's in-flight RPCs, so notify the other members first.
     await Promise.race([Promise.all(told), sleep(this.#options.clock, replicaLimits.recordToldMs)]);
     await this.#learn(record);
   }
@@ -483,7 +488,7 @@ export class Membership {
     return mayRise ? () => this.levelRise.try() : undefined;
   }
 
-  /** The next change of the record that is due; undefined if there is none, or its conditions don't hold yet. */
+  /** The next automatic edit of the record; undefined if none is needed, or its preconditions are not met yet. */
   #dueEdit(): RecordEdit | undefined {
     const record = this.#record;
     const { version, next } = record;
@@ -502,8 +507,8 @@ export class Membership {
       if (gone !== undefined) return here((present) => left(present, gone.id));
       const done = record.removed?.find(({ id }) => this.#isAwaitedNoMore(id));
       if (done !== undefined) return here((present) => awaitedNoMore(present, done.id));
-      // A member whose disk was replaced can't vote until the record names the new disk, which every new version does. No new version is
-      // proposed while the record is still derived from the nodes file.
+      // A member whose disk was replaced can't vote until the record contains the new disk's id. Every new version updates the disk ids, so
+      // propose one, unless the record is still derived from the nodes file.
       const isMember = record.members.some(({ id }) => id === voter.id);
       const lacksVote = !record.followsFile && isMember && !isEntitled(record, voter);
       return lacksVote ? here(withNextVersion) : undefined;
@@ -516,7 +521,10 @@ export class Membership {
     return areDone && canDecide(next, isUp) ? here(finished) : undefined;
   }
 
-  /** True once a removed member has come back and handed over its records, or was silent for too long. */
+  /**
+   * True once the cluster can stop waiting for a removed member: it has returned and handed over its records, or has been unreachable for
+   * `awaitRemovedMs`.
+   */
   #isAwaitedNoMore(id: NodeId): boolean {
     const { config, clock, conditionOf, isUp } = this.#options;
     const nowMs = clock.monotonicNow();
@@ -532,11 +540,11 @@ export class Membership {
     const silent = voters.filter((id) => !this.#options.isUp(id));
     const who =
       silent.length === 0
-        ? '(other members kept changing it)'
-        : `(silent: ${silent.join(', ')}): start them, or see "mini-dynamo remove --help" if they are permanently lost`;
+        ? '(competing changes from other members kept preempting it)'
+        : `(unreachable: ${silent.join(', ')}): start those nodes, or see "mini-dynamo remove --help" if they are permanently lost`;
     return new StoreError(
       'NO_MAJORITY',
-      `a majority of ${voters.join(', ')} must agree on a change of the cluster, and did not ${who}`,
+      `the cluster change was not confirmed by a majority of ${voters.join(', ')} ${who}`,
       { retryable: true },
     );
   }

@@ -1,10 +1,10 @@
 /**
- * Decides which node is advertised (the "named" node) to clients that want a single address (docs/decisions/0050-one-node-is-named.md).
+ * Chooses the "named" node: the node that is advertised to clients that need a single address (docs/decisions/0050-one-node-is-named.md).
  *
- * This is not a leader election: every node takes writes, so nodes that disagree for a moment lose nothing. Each node gossips its choice,
- * and the highest term wins. The choice stays the same while any reachable node sees the named node as healthy. So clients are not
- * redirected when another node comes back, or when a single link breaks. Otherwise a node with a quorum names the first healthy node, in
- * the next term.
+ * This is not a leader election: every node accepts writes, so a brief disagreement loses no data. Each node gossips its choice, and the
+ * highest term wins. The choice stays the same while any reachable node sees the named node as healthy. So clients are not redirected when
+ * another node comes back, or when a single link breaks. Once no node sees it as healthy, any node with a quorum starts the next term and
+ * names the first healthy node.
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
@@ -16,8 +16,8 @@ export type Choice = Pick<Naming, 'term' | 'named' | 'seesNamed'>;
 
 export interface NamingView {
   /**
-   * Each member, including this one. `node` is the id of the node that runs the member as a worker, or else the member's own id. A member
-   * is fit if it can serve clients.
+   * All members, including this one. If a member is a worker, `node` is the id of its parent node; otherwise it is the member's own id.
+   * `isFit` is true if the member can serve clients.
    */
   readonly members: readonly { readonly node: NodeId; readonly isFit: boolean }[];
   /** The choices of the peers that are up. */
@@ -27,7 +27,7 @@ export interface NamingView {
 
 export const noChoice: Choice = { term: 0, named: undefined, seesNamed: false };
 
-/** This node's next choice. */
+/** Computes this node's next choice from its current choice and those of its peers. */
 export function chooseNamed(own: Choice, { members, heard, hasQuorum }: NamingView): Choice {
   const healthy = healthyNodes(members);
   const { term, named } = heard.reduce((best, each) => (outranks(each, best) ? each : best), own);
@@ -36,7 +36,10 @@ export function chooseNamed(own: Choice, { members, heard, hasQuorum }: NamingVi
   return { term: term + 1, named: healthy[0], seesNamed: true };
 }
 
-/** The choice of a node that can't gossip: the first healthy node. Without a quorum it chooses none. */
+/**
+ * Chooses the first healthy node, or no node if there is no quorum. Used when the cluster's compatibility level does not support gossiping
+ * the choice.
+ */
 export function chooseFirst({ members, hasQuorum }: NamingView): Choice {
   const [named] = hasQuorum ? healthyNodes(members) : [];
   return { term: 0, named, seesNamed: named !== undefined };
@@ -64,7 +67,10 @@ export function reachesQuorum(
   return reached > placement.partitions / 2;
 }
 
-/** Sorted by id. A client may get any worker of a node, so nodes with an unfit worker count only if there are no others. */
+/**
+ * The ids of the healthy nodes, sorted. A client may connect to any worker of a node, so nodes with an unhealthy worker are returned only
+ * if no node is fully healthy.
+ */
 function healthyNodes(members: NamingView['members']): readonly NodeId[] {
   const impaired = new Set(members.filter(({ isFit }) => !isFit).map(({ node }) => node));
   const serving = members.filter(({ isFit }) => isFit).map(({ node }) => node);

@@ -1,9 +1,8 @@
 /**
- * Keeps this node's choice of the named node, which is advertised to clients, up to date (`choose-named.ts`), and notifies peers and
- * frontends when it changes.
+ * Tracks the "named" node, which is the node advertised to clients (`choose-named.ts`). Notifies peers and frontends when it changes.
  *
- * The choice is piggybacked on heartbeat replies. Once a client has asked any node for the named node, each change is announced at once, by
- * making all peers probe this node. Until then, no extra messages are sent.
+ * Each node's choice is piggybacked on heartbeat replies. After any client has requested the named node, a node also announces each change
+ * immediately, by making all peers probe it. Until then, no extra messages are sent.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -20,14 +19,17 @@ import { chooseFirst, chooseNamed, isConfirmed, noChoice, reachesQuorum } from '
 export interface NamingListener {
   /** Called when the named node changes; undefined means that there is none. */
   onNamed(named: NodeId | undefined): void;
-  /** This node can't serve, and its clients should ask again. Repeated at each heartbeat while peers may still name it. */
+  /**
+   * Called when this node can't serve, so its clients should look up the named node again. Repeats at each heartbeat while peers may still
+   * advertise this node.
+   */
   onUnfit(): void;
 }
 
-/** The named node, as frontends see it. */
+/** The interface through which frontends look up the named node. */
 export interface NamingApi {
   readonly clusterName: string;
-  /** The named node; undefined while this node knows no healthy one. Also enables the immediate announcement of changes. */
+  /** Returns the named node, or undefined if no healthy node is known. The first call also turns on immediate announcement of changes. */
   ask(): NodeId | undefined;
   /** Calls `onNamed` now, and at each change. */
   follow(listener: NamingListener): void;
@@ -51,13 +53,13 @@ export class NodeNaming implements NamingApi {
   #quorum:
     | { readonly placement: PlacementTable; readonly up: string; readonly isReached: boolean }
     | undefined;
-  /** Until when (in monotonic time) peers may still send clients to this node, although it can no longer serve them. */
+  /** The monotonic time until which peers may still send clients to this node after it has become unable to serve. */
   #shedsUntilMs = -Infinity;
   #cancelAnnouncement: CancelTimer | undefined;
   #onReviewed: (() => void) | undefined;
   #stage: 'serving' | 'handing-over' | 'stopped' = 'serving';
 
-  /** `parts` is not called before the node is constructed. */
+  /** `parts` is called lazily, only after the node has been constructed. */
   constructor(parts: () => NodeParts) {
     this.#parts = parts;
   }
@@ -98,7 +100,7 @@ export class NodeNaming implements NamingApi {
     const nowMs = lasting.clock.monotonicNow();
     const up = new Map<NodeId, Naming | undefined>();
     for (const { id } of members) {
-      // A peer counts only once it has reported its choice: a node that starts must not replace the named node.
+      // Ignore a peer until it has reported its state. Otherwise a node that has just started could replace the named node.
       const condition = lasting.health.isUp(id, nowMs) ? lasting.health.conditionOf(id) : undefined;
       if (condition !== undefined || id === self) up.set(id, condition?.naming);
     }
@@ -126,7 +128,10 @@ export class NodeNaming implements NamingApi {
     this.#onReviewed?.();
   }
 
-  /** Resolves once no node names this one, or after `handOverMsMax`. The node serves meanwhile. */
+  /**
+   * Gives up the role of named node. Resolves once no node advertises this one, or after `handOverMsMax`. This node keeps serving in the
+   * meantime.
+   */
   async handOver(): Promise<void> {
     const { lasting, tenure } = this.#parts();
     const { id: self, members } = tenure.config;
@@ -156,7 +161,7 @@ export class NodeNaming implements NamingApi {
     return this.#parts().tenure.placement.level >= levelFor.naming;
   }
 
-  /** Cached: scans the partitions only when the live peers or the placement have changed. */
+  /** A cached `reachesQuorum`, which rescans the partitions only when the live peers or the placement have changed. */
   #reachesQuorum(members: ReadonlyMap<NodeId, unknown>): boolean {
     const { config, placement } = this.#parts().tenure;
     const up = [...members.keys()].join();
@@ -184,10 +189,10 @@ export class NodeNaming implements NamingApi {
 }
 
 /**
- * A peer without a choice has just started and will soon be able to serve. Counting it makes nodes that start together choose the same
- * node.
+ * Whether to treat a peer as able to serve clients. A peer that has not chosen a node yet has just started, and will be able to serve soon.
+ * Treating it as healthy makes nodes that start together choose the same node.
  */
 function countsAsFit(naming: Naming | undefined): boolean {
-  // compat(level 4): earlier releases don't say whether they are fit.
+  // compat(level 4): earlier releases don't report `isFit`.
   return naming?.named === undefined || naming.isFit;
 }

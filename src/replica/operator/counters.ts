@@ -1,7 +1,4 @@
-/**
- * An observer that keeps its counters readable, and passes everything on to the observer
- * that the node was given.
- */
+/** An observer that stores counter values so that they can be read back. It forwards all logs and counts to the observer that it wraps. */
 
 import type { LogFields, LogLevel, Observer } from '../../ports/observer.ts';
 
@@ -22,7 +19,7 @@ export class Counters implements Observer {
     this.#next.count(counter, by);
   }
 
-  /** The value of one counter; 0 when it never counted. */
+  /** The value of a counter; 0 if it was never incremented. */
   read(counter: string): number {
     return this.#values.get(counter) ?? 0;
   }

@@ -1,8 +1,8 @@
 /**
- * Explains to an operator why a key reads as it does: the versions on each replica, the pending hints, and how each got there.
+ * Traces a key for an operator: reports the version on each replica, the pending hints, and how each copy arrived.
  *
- * Every member is asked, since any member may store a hint. Each reports on its own disk, nothing is changed, and no clocks are compared.
- * The result marks nodes that are down, or did not reply by the deadline.
+ * Every member is queried, since any member may store a hint. Each member reports only what is on its own disk. A trace modifies nothing
+ * and does not compare clocks. The result shows which nodes are down or missed the deadline.
  */
 
 import { decodeTreeValue, pagesOf, storedBytes } from '../../core/pages/tree-value.ts';
@@ -24,7 +24,7 @@ export interface TracedNode {
   readonly id: NodeId;
   readonly role: 'owner' | 'fallback';
   readonly state: 'answered' | 'down' | 'silent' | 'refused';
-  /** Why it did not answer; empty when it did. */
+  /** Why the node gave no result; empty if it did. */
   readonly message: string;
   readonly answer: KeyTraceReply | undefined;
 }
@@ -32,11 +32,11 @@ export interface TracedNode {
 export interface KeyTrace {
   readonly token: Token;
   readonly partition: number;
-  /** Replicas first, in order of preference. */
+  /** All members: the key's replicas first, in preference order, then the fallback nodes. */
   readonly nodes: readonly TracedNode[];
   /** The latest version among all copies and hints. */
   readonly newest: VersionDigest | undefined;
-  /** In sync: all replicas replied and hold the newest version with the same checksum, or all hold nothing. */
+  /** True if all replicas replied, and either all hold the newest version with the same checksum or none holds the key. */
   readonly isInSync: boolean;
   /** When the trace was requested. */
   readonly wallMs: number;
@@ -57,7 +57,7 @@ export class KeyTracer {
     this.#vouching = options.vouching;
   }
 
-  /** This node's own answer. An unreadable record becomes a `failure` in it, not an exception. */
+  /** Traces the key on this node. An unreadable record is reported in the `failure` field instead of being thrown. */
   async answer(key: Uint8Array): Promise<KeyTraceReply> {
     const token = tokenOf(key);
     const partition = partitionOf(token, this.#nodeContext.placement.partitions);
@@ -77,7 +77,7 @@ export class KeyTracer {
     }
   }
 
-  /** Asks every member. Never rejects. */
+  /** Traces the key on every member. Never rejects. */
   async trace(key: Uint8Array): Promise<KeyTrace> {
     const { placement, clock } = this.#nodeContext;
     const token = tokenOf(key);
@@ -99,7 +99,7 @@ export class KeyTracer {
       if (id === config.id) {
         return { id, role, state: 'answered', message: '', answer: await this.answer(key) };
       }
-      if (!isUp(id)) return { ...without, state: 'down', message: 'it has not been heard of lately' };
+      if (!isUp(id)) return { ...without, state: 'down', message: 'no recent heartbeat' };
       const timeoutMs = config.timing.requestTimeoutMs;
       const result = await calls.askOne(id, { kind: 'trace-key', timeoutMs, key }, timeoutMs);
       switch (result.kind) {
@@ -110,7 +110,7 @@ export class KeyTracer {
         case 'unreachable':
           return { ...without, state: 'down', message: 'it cannot be reached' };
         default:
-          return { ...without, state: 'silent', message: `no answer within ${limitText(timeoutMs)}` };
+          return { ...without, state: 'silent', message: `no reply within ${limitText(timeoutMs)}` };
       }
     } catch (error) {
       return { ...without, state: 'refused', message: errorMessageOf(error) };
@@ -146,18 +146,18 @@ export class KeyTracer {
     };
   }
 
-  /** Resolves an intent: its after image if the transaction has committed, otherwise its before image. */
+  /** Resolves a write intent to the new record if its transaction has committed, and otherwise to the previous record. */
   async #resolvedRecord(intent: StoredRecord): Promise<StoredRecord | undefined> {
     const { clock, config } = this.#nodeContext;
     const { ledger, before, after } = decodeIntent(intent);
-    // The requesting node waits for one request timeout in total.
+    // Use only half the request timeout, so that the reply arrives before the requesting node gives up.
     const untilMs = clock.monotonicNow() + config.timing.requestTimeoutMs / 2;
     const read = await readLedger(this.#nodeContext, { ledger, dot: intent.version.dot }, untilMs);
     return read?.entry?.isCommitted === true ? after : before;
   }
 }
 
-/** The approximate size of a large collection's pages, capped because the reply has 32 bits for it. */
+/** The approximate size of a large collection's pages, capped to fit the 32-bit field in the reply. */
 function bytesBelow(value: Uint8Array): number {
   return Math.min(2 ** 31, storedBytes(pagesOf(decodeTreeValue(value))));
 }

@@ -1,6 +1,6 @@
 /**
- * Inspection of this node's own disk (`/internal/*`). It never asks another node, so an operator, a demo or a
- * test sees exactly what each replica holds. A put from here goes through the same checks as one from a peer.
+ * Direct access to this node's local store (`/internal/*`). It never contacts another node, so an operator, a demo or a test sees exactly
+ * what each replica holds. A local put is validated in the same way as a put from a peer.
  */
 
 import { isMember, type NodeConfig, type NodeId } from '../../core/config.ts';
@@ -35,7 +35,7 @@ export class NodeInspection implements LocalInspection {
 
   async put(fields: InspectionRecord, hintFor?: string): Promise<{ readonly changed: boolean }> {
     const { config, replica } = this.#present();
-    // Only members may write: any other name would stay in the actor table for ever.
+    // The writer must be a member, because the store keeps every writer id in its actor table for ever.
     const writer = memberNamed(config, fields.writerId, 'writer_id');
     const target = hintFor === undefined ? undefined : memberNamed(config, hintFor, 'hint_for');
     const record = encodeRecord(

@@ -14,7 +14,7 @@ import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 
 export interface NodeOperatorOptions extends Pick<SpareCheckOptions, 'store' | 'readinessWith'> {
   readonly store: Store;
-  /** The components that are replaced with each placement. */
+  /** Returns the current instances of the components that are recreated whenever the placement changes. */
   readonly present: () => {
     readonly nodeContext: NodeContext;
     readonly antiEntropy: AntiEntropy;
@@ -82,7 +82,7 @@ export class NodeOperator implements OperatorApi, CopiesWithOthers {
   async freezeLedgers(msMax: number): Promise<() => boolean> {
     const { replica, clock } = this.#options.present().nodeContext;
     const release = await replica.ledgerFreeze.begin(clock, msMax);
-    // If the placement has changed meanwhile, the freeze of transaction commits did not cover the current `Replica`.
+    // A placement change replaces the `Replica`. The freeze of transaction commits does not apply to the new instance, so report failure.
     return () => release() && this.#options.present().nodeContext.replica === replica;
   }
 }

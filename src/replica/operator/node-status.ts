@@ -1,4 +1,4 @@
-/** The status that a node shows to operators: its ring, peers, storage and hints, and the records that it must hand over. */
+/** Builds the status that a node reports to operators: ring, peers, storage, hints, and the number of records left to hand over. */
 
 import { durationText } from '../../core/duration-text.ts';
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -60,7 +60,7 @@ export function peerStatusOf(id: NodeId, { health, suspicion, hints, nowMs }: Pe
   };
 }
 
-/** The health problem of a store that refuses writes or is slow; undefined if it has none. */
+/** The health error to report if the store rejects writes or is slow; otherwise undefined. */
 export function problemOfStorage({ state, reason, slowCommitMs }: StoreStatus): Health | undefined {
   if (state === 'open') {
     if (slowCommitMs === undefined) return undefined;
@@ -106,7 +106,7 @@ export function hintStatusOf(
   };
 }
 
-/** Counts the records and hints that a leaving or removed node must still hand over. Any other node has 0. */
+/** Counts the records and hints that a leaving or removed node must still hand over. Returns 0 for any other node. */
 export function recordsToHandOver(
   { config, placement }: Terms,
   { members, owners }: ClusterRecord,

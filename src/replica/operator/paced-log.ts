@@ -1,10 +1,10 @@
 /**
- * A rate-limited log, which stays readable while something fails ten thousand times a second.
+ * A rate-limited log, which stays readable even if an operation fails ten thousand times a second.
  *
  * Lines with the same event and code are written at most once per `replicaLimits.logRepeatMs`, and the next line reports how many were
- * suppressed. While the event continues, the interval grows to `logRepeatMsMax`; otherwise the log would keep filling a disk that is full
- * for days. Counters are never suppressed, so monitoring sees every event. Events and codes are fixed names in the source, so the table of
- * latest lines stays small.
+ * suppressed. While the event continues, the interval grows to `logRepeatMsMax`, so that a disk-full error that lasts for days does not use
+ * up even more space. Counters are never suppressed, so monitoring sees every event. Events and codes are fixed names in the source, so the
+ * table of latest lines stays small.
  */
 
 import { replicaLimits } from '../replica-limits.ts';
@@ -13,7 +13,7 @@ import type { LogFields, LogLevel, Observer } from '../../ports/observer.ts';
 
 interface LatestLine {
   atMs: number;
-  /** The minimum time from this line to the next. */
+  /** The minimum interval before the next line with the same event and code. */
   pauseMs: number;
   suppressed: number;
 }

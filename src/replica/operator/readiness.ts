@@ -2,8 +2,8 @@
  * Computes readiness: whether a read and a write with the configured quorums would succeed now, for every key.
  *
  * A read needs replicas that are authoritative ("vouch") for their partition, which means that they have lost no acknowledged write in it.
- * Fallbacks are excluded: they count only if they hold a hint, which can't be known in advance. With a sloppy quorum, a write may count any
- * writable node once. Peers report both abilities in their heartbeats.
+ * Fallback nodes are ignored for reads, because they count only if they hold a hint for the key, which can't be known in advance. With a
+ * sloppy quorum, any writable node counts towards W. Peers report in their heartbeats whether they are authoritative and writable.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -11,7 +11,7 @@ import { fewestOwners } from '../../core/quorum.ts';
 import { holdersIn, type PlacementTable } from '../../core/ring/placement.ts';
 
 export interface Readiness {
-  /** True if clients should use this node. It stays true while disks are full: the other nodes would do no better. */
+  /** True if clients should use this node. Full disks do not make it false, because writes would fail through any other node too. */
   readonly ready: boolean;
   readonly read: boolean;
   readonly write: boolean;
@@ -22,10 +22,10 @@ export interface ReadinessOptions {
   readonly config: NodeConfig;
   readonly placement: PlacementTable;
   readonly isUp: (node: NodeId) => boolean;
-  /** True if that replica vouches for the partition. */
+  /** True if `node` is authoritative for the partition. */
   readonly vouches: (node: NodeId, partition: number) => boolean;
   readonly takesRecords: (node: NodeId) => boolean;
-  /** Why this node refuses all requests, or all writes; undefined when it does not. */
+  /** Why this node rejects all requests (`refusal`) or all writes (`writeRefusal`); undefined if it accepts them. */
   readonly refusal: string | undefined;
   readonly writeRefusal: string | undefined;
   /**
@@ -64,7 +64,7 @@ export function readinessOf(options: ReadinessOptions): Readiness {
   if (full.length > 0) reasons.push(`cannot write to disk: ${full.join(', ')}`);
   if (vouchingMin < r) {
     reasons.push(
-      `some partition has only ${vouchingMin} of ${n} replicas up and in sync, and a read needs ${r}`,
+      `at least one partition has only ${vouchingMin} of ${n} replicas up and in sync, and a read needs ${r}`,
     );
   }
   if (home !== undefined) reasons.push(`the home region, ${home}, is unreachable`);

@@ -78,7 +78,7 @@ test('a node may stop only when all others are up and have received their hints'
       ),
       true,
     );
-    assert.deepEqual((await node(2).operator.spare()).waitingFor, ['n1 keeps hints for n3']);
+    assert.deepEqual((await node(2).operator.spare()).waitingFor, ['n1 has undelivered hints for n3']);
     slowDown(3, 0);
     await world.sleep(20 * second);
     assert.deepEqual(await node(2).operator.spare(), everybody);

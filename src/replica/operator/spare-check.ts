@@ -1,16 +1,17 @@
 /**
- * Checks whether the cluster can spare this node now, for an operator who wants to restart, upgrade or drain it.
+ * Checks whether this node can be stopped safely now, before an operator restarts, upgrades or drains it.
  *
- * It can if clients would not be affected:
+ * Stopping is safe if clients would not be affected, which requires all of the following:
  * - Every other member is up and reaches all other members, is authoritative for all its partitions (has lost no acknowledged write), and
- *   can write to its disk without delay. After a restart some members may have connected to this node, but not to each other.
+ *   can write to its disk without delay. Connectivity is checked because restarted members may have connected to this node, but not yet to
+ *   each other.
  * - Both quorums can still be met for every partition.
  * - No node has a hint older than the longest time that a write can be in flight. This matters because hints count toward W and may be the
- *   only copy of a write that a replica lacks. Steady writes do not delay the result, because their hints are recent.
+ *   only copy of a write that a replica lacks. Newer hints are ignored, so that a steady write load cannot keep the check from passing.
  *
- * Two nodes that check at the same time may both get a yes, so restart nodes one after the other.
+ * Two nodes that check at the same time may both pass, so restart nodes one at a time.
  *
- * The check uses only the RPCs of heartbeats, anti-entropy and tombstone GC, so members of other versions reply too.
+ * The check uses only the RPCs of heartbeats, anti-entropy and tombstone GC, so it also works with members that run other releases.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -22,13 +23,13 @@ import type { NodeContext } from '../node-context.ts';
 import type { Readiness } from './readiness.ts';
 import { readinessOf } from './readiness.ts';
 
-/** A disk is slow if an fsync takes this long: clients would wait for it at each write that needs the node. */
+/** The fsync latency above which a disk counts as slow. Clients would wait this long for every write whose quorum needs that disk. */
 const slowSyncMs = 500;
 
 export interface SpareStatus {
   /** True if the node may be stopped now. */
   readonly spare: boolean;
-  /** False if the quorums need this node even with all others up; waiting does not change that. */
+  /** False if the quorums need this node even when all other nodes are up, so waiting will not help. */
   readonly possible: boolean;
   /** The reasons to wait, one sentence each; empty when the node may be stopped. */
   readonly waitingFor: readonly string[];
@@ -39,7 +40,7 @@ export interface SpareCheckOptions {
   readonly store: Store;
   /** True if a node can make records durable. */
   readonly takesRecords: (node: NodeId) => boolean;
-  /** The readiness of the cluster if only these nodes were up. */
+  /** Computes what readiness would be if only the nodes selected by `isUp` were up. */
   readonly readinessWith: (isUp: (node: NodeId) => boolean) => Readiness;
 }
 
@@ -56,7 +57,7 @@ export class SpareCheck {
     this.#readinessWith = options.readinessWith;
   }
 
-  /** Asks every other member. Never rejects. */
+  /** Runs the check, querying every other member. Never rejects. */
   async run(): Promise<SpareStatus> {
     const { config, placement, isUp } = this.#nodeContext;
     const leaving = this.#leaving();
@@ -82,11 +83,12 @@ export class SpareCheck {
     ]);
     const waitingFor = found.flat();
     const without = this.#readinessWith((node) => isStaying(node) && isUp(node));
-    if (waitingFor.length === 0 && !without.ready) waitingFor.push(`without it ${without.message}`);
+    if (waitingFor.length === 0 && !without.ready)
+      waitingFor.push(`the cluster would not be ready without this node: ${without.message}`);
     return { spare: waitingFor.length === 0, possible: true, waitingFor };
   }
 
-  /** This node and the other workers of the same entry in the nodes file, which stop together. */
+  /** The members that would stop together: this one, and the other workers of the same node. */
   #leaving(): ReadonlySet<NodeId> {
     const { id, members } = this.#nodeContext.config;
     const own = members.find((member) => member.id === id)?.node;
@@ -104,7 +106,7 @@ export class SpareCheck {
     const slowDisk = `the disk of ${peer} is slow`;
     if (hasSlowDisk === true) return [slowDisk];
     const known = await calls.askOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
-    if (known.kind !== 'record') return [`${peer} does not answer`];
+    if (known.kind !== 'record') return [`${peer} is not responding`];
     const silent = others.filter((other) => other !== peer && !known.hears.includes(other));
     if (silent.length > 0) return [`${peer} cannot reach ${silent.join(', ')}`];
     const askedAtMs = clock.monotonicNow();
@@ -117,19 +119,19 @@ export class SpareCheck {
       const partitions = owned.slice(from, from + replicaLimits.treePartitionsPerRequest);
       const request = { kind: 'partition-sums', timeoutMs, upToMs: undefined, partitions } as const;
       const reply = await calls.askOne(peer, request, timeoutMs);
-      if (reply.kind !== 'partition-sums') return [`${peer} does not answer`];
+      if (reply.kind !== 'partition-sums') return [`${peer} is not responding`];
       doubted += reply.states.filter(({ vouched }) => vouched !== 'yes').length;
     }
     const { reply, tookMs } = await report;
-    // The report waits for an fsync. That reveals a slow disk even if the peer has not noticed it yet, or runs an earlier release that does
-    // not report it.
+    // A peer runs an fsync before it replies to `floor-report`. So the latency reveals a slow disk even if the peer has not noticed it yet,
+    // or runs an earlier release that does not report slow disks.
     if (tookMs > slowSyncMs) return [slowDisk];
-    if (reply.kind !== 'floor-report') return [`${peer} does not answer`];
+    if (reply.kind !== 'floor-report') return [`${peer} is not responding`];
     const hints = this.#oldHintsOf(peer, reply.oldestHint);
     return doubted === 0 ? hints : [`${peer} is still syncing ${doubted} of its partitions`, ...hints];
   }
 
-  /** Asks the peer again, since its disk may have become full or slow after the last heartbeat. */
+  /** Queries the peer's current disk state, since the disk may have become full or slow after the last heartbeat. */
   async #diskNow(peer: NodeId): Promise<Pick<NodeCondition, 'takesRecords' | 'hasSlowDisk'>> {
     const { calls, config } = this.#nodeContext;
     const ping = { kind: 'ping', logEntries: this.#store.status().logEntries } as const;
@@ -142,6 +144,6 @@ export class SpareCheck {
     const { clock, config } = this.#nodeContext;
     const youngMs = 2 * config.timing.requestTimeoutMs + config.timing.clockSkewMsMax;
     if (oldest === undefined || oldest.wallMs > clock.wallNow() - youngMs) return [];
-    return [`${keeper} keeps hints for ${oldest.target}`];
+    return [`${keeper} has undelivered hints for ${oldest.target}`];
   }
 }

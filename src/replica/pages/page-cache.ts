@@ -2,8 +2,8 @@
  * A cache of recently read B+tree pages. Every read of a tree goes through its inner pages, and without the cache a node that is not a
  * replica of the key would fetch them each time. Pages are immutable, so the cache needs no invalidation.
  *
- * A page is cached under its own name and that of its tree: a multi-key transaction gives all its keys the same version, so page names are
- * unique only within one tree.
+ * The cache key includes the tree, because page names are unique only within one tree. They are derived from the version id, which all keys
+ * of a multi-key transaction share.
  */
 
 import { textOfName, type PageName } from '../../core/pages/page-name.ts';
@@ -11,18 +11,18 @@ import { decodePage, isInnerPage, type Page } from '../../core/pages/page.ts';
 import { tokenOfTree, type TreeName } from '../../core/pages/tree-name.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 
-/** Some 6 MiB: the inner pages of a tree with a million entries, and a few others. */
+/** Maximum cached inner pages (about 6 MiB). Enough for a tree with a million entries, plus a few smaller trees. */
 const innerMax = 4_096;
-/** Enough for the hot leaves of a few requests. */
+/** Maximum cached leaf pages. Enough for the hot leaves of a few requests. */
 const leavesMax = 1_024;
-/** Larger pages have large names or values, and are not cached. */
+/** The maximum size of a cached page. Only pages with large entry names or values exceed it. */
 const bytesMax = 2_048;
 
 export class PageCache {
   readonly #inner = new LatelyUsed(innerMax);
   readonly #leaves = new LatelyUsed(leavesMax);
 
-  /** The tree of the last read: many reads of one tree follow one another. */
+  /** The most recently accessed tree. Its part of the cache key is reused, because consecutive reads usually go to the same tree. */
   #tree: TreeName | undefined;
   #textOfTree = '';
 
@@ -32,10 +32,13 @@ export class PageCache {
     return bytes && decodePage(bytes);
   }
 
-  /** Caches the bytes of a page unless it is large, and returns them. A decoded page would take several times the memory. */
+  /**
+   * Returns the bytes of a page, and caches them unless they exceed `bytesMax`. Pages are cached encoded, because a decoded page takes
+   * several times the memory.
+   */
   keep(tree: TreeName, { key: name, version: { value } }: StoredRecord): Uint8Array {
     if (value.length > bytesMax) return value;
-    // The bytes may be a part of a much larger buffer.
+    // Copy the bytes, since they may be a view of a much larger buffer.
     const bytes = value.slice();
     (isInnerPage(bytes) ? this.#inner : this.#leaves).add(this.#textOf(tree, name), bytes);
     return bytes;
@@ -53,8 +56,8 @@ export class PageCache {
 }
 
 /**
- * A cache of two generations: an entry that is used again moves to the newer one, and the older one is dropped as a
- * whole.
+ * An approximate LRU cache with two generations. A hit copies the entry to the newer generation. When the newer generation is full, the
+ * entire older one is dropped.
  */
 class LatelyUsed {
   readonly #max: number;

@@ -1,6 +1,6 @@
 /**
  * Serves this node's B+tree pages to peers, and fetches missing pages by name. Pages are immutable, so any node that has a page can supply
- * it. Such a node also has all pages below it.
+ * it. A node that has a page also has all its descendants.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -18,7 +18,7 @@ import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
 import { pagesOfTree, type PageSources, type TreePages } from './tree-pages.ts';
 
-/** The maximum bytes of pages in one reply. Only unusually large pages reach this. */
+/** The maximum total size of the pages in one reply. It is reached only with unusually large pages. */
 const pagesBytesMax = 1024 * 1024;
 
 export interface PageExchangeOptions extends Pick<
@@ -28,11 +28,11 @@ export interface PageExchangeOptions extends Pick<
   readonly pages: PageStore;
   /** Former members, which may come back with pages that no other node has. */
   readonly removed: readonly NodeId[];
-  /** Other regions, which have the pages of the records that they send. */
+  /** The peers in other regions. A region that replicates a record to this one also has that record's pages. */
   readonly beyond?: Pick<RegionPeers, 'heard' | 'isUp'> | undefined;
 }
 
-/** A node that may have pages, and the calls that reach it. */
+/** A node that may have the missing pages, and the RPC client for it. */
 interface Source {
   readonly peer: NodeId;
   readonly calls: Pick<NodeContext['calls'], 'askOne'>;
@@ -55,7 +55,7 @@ export class PageExchange implements PageSources {
     return pagesOfTree(record, this);
   }
 
-  /** Answers a peer with the pages that this node has. Never rejects. */
+  /** Replies to a peer with those of the requested pages that this node has. Never rejects. */
   async answer({ tree, names }: Pick<GetPagesRequest, 'tree' | 'names'>): Promise<PagesReply> {
     const records: StoredRecord[] = [];
     let bytes = 0;
@@ -70,8 +70,8 @@ export class PageExchange implements PageSources {
   }
 
   /**
-   * Fetches pages until all are found or all nodes were asked: first the replicas of the key, then all other members, and last its replicas
-   * in other regions. Returns the pages that were found. Never rejects.
+   * Fetches pages until all are found or all nodes have been tried. Tries the key's replicas first, then all other members, and finally the
+   * key's replicas in other regions. Returns the pages that were found. Never rejects.
    */
   async fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]> {
     const found: StoredRecord[] = [];

@@ -1,12 +1,13 @@
 /**
- * Garbage collection of B+tree pages. Unreferenced pages are deleted once a tree has half as many dead pages as live pages, or once its key
- * holds a different value.
+ * Garbage collection of B+tree pages. A tree's dead (unreferenced) pages are deleted once they number half as many as its live pages, or
+ * once its key is overwritten with a different value.
  *
- * A replica can't tell from its own version which pages are dead: Paxos may never choose that version, and the next version then needs the
- * pages of its predecessor. So the newest version is first rewritten by a consensus round. Once this node holds the result, or a later
- * version, the only live pages are those reachable from its root and those written by later versions. All other pages are permanently dead.
+ * A replica can't determine the dead pages from its local version alone. Paxos may never choose that version, and the next version would
+ * then be built on the previous version's pages. So the sweep first commits the newest version again in a new Paxos round. Once this node
+ * holds the committed version, or a later one, the only live pages are those reachable from its root and those written by later versions.
+ * All other pages are permanently dead.
  *
- * A tree is read once after a start or a change of members, and then only after its pages or its key have changed.
+ * Each tree is read once after a restart or a membership change. After that, it is read only when its pages or its key have changed.
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
@@ -22,26 +23,29 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { WholeTrees } from './whole-trees.ts';
 
-/** A tree is swept once its dead pages exceed this share of its live pages, plus `deadMin`. */
+/** A tree is swept once it has more than `live * deadShareMax + deadMin` dead pages. */
 const deadShareMax = 1 / 2;
 const deadMin = 8;
 const lookMs = 10_000;
-/** How long to wait for this node's own disk, which may be the slowest of all replicas. */
+/** How long to wait for a committed version to reach the local disk, which may be the slowest of all replicas. */
 const ownWriteMs = 500;
 
-/** The trees visited per event-loop tick: a millisecond or two if they are read. */
+/** Maximum trees visited per event-loop tick. Reading this many takes 1 to 2 ms. */
 const treesPerTurn = 64;
 
 /**
- * When a tree needs its next visit: at the next sweep, after it has changed, or after either a change or a rise of its partition's
- * stability floor (the tombstone GC watermark).
+ * When to visit a tree again:
+ *
+ * - `next-sweep`: in the next sweep.
+ * - `changed`: after the tree has changed.
+ * - `floor-raised`: after the tree has changed, or its partition's floor (the tombstone GC watermark) has advanced.
  */
 type NextVisit = 'next-sweep' | 'changed' | 'floor-raised';
 
 /** A tree that needs no visit while its state stays the same. */
 interface SettledTree {
   readonly state: string;
-  /** Undefined if the floor does not matter. */
+  /** The partition's tombstone GC watermark at the last visit; undefined if a change of the watermark needs no new visit. */
   readonly floorMs: number | undefined;
 }
 
@@ -86,7 +90,7 @@ export class PageSweep {
     await this.#task.stop();
   }
 
-  /** Sweeps the trees that have changed; returns how long to wait before the next time. */
+  /** Sweeps the trees that have changed. Returns the delay before the next sweep, in ms. */
   async sweep(signal: AbortSignal): Promise<number> {
     const { clock, placement } = this.#nodeContext;
     const settled = new Map<TreeName, SettledTree>();
@@ -94,7 +98,7 @@ export class PageSweep {
       if (number % treesPerTurn === treesPerTurn - 1) await nextTurn(clock);
       if (signal.aborted) return 0;
       const { tree, pages, damaged } = held;
-      // Noted before the visit, so that a change during it causes another one.
+      // Capture the state before the visit, so that a concurrent change triggers another visit.
       const state = `${pages} ${damaged}${this.#store.pages.keyState(tree)}`;
       const floorMs = this.#store.floorOf(partitionOf(tokenOfTree(tree), placement.partitions));
       const known = this.#settled.get(tree);
@@ -116,17 +120,18 @@ export class PageSweep {
     const partition = partitionOf(token, placement.partitions);
     if (replica.owns(token) && !this.#vouchesFor(partition)) return 'next-sweep';
     const { records } = await this.#store.readTokens([token], replicaLimits.treeRecordsBytesPerReply);
-    // A record that can't be read may need any of the pages.
+    // Keep all pages if a record is unreadable, since it may refer to any of them.
     if ((await this.#store.listDamaged({ first: token, last: token }, 1)).length > 0) return 'next-sweep';
     const root = records.find((record) => isRootOf(record, tree));
-    // The pages of a tree arrive before its version, and may be older than the stability floor.
+    // Keep the pages of a tree that is still being received. They arrive before the root record, and may be older than the tombstone GC
+    // watermark.
     if (root === undefined && replica.isArriving(tree)) return 'next-sweep';
     if (!replica.owns(token)) {
-      // A tree that was handed over has its pages elsewhere.
+      // Once the record has been handed over, its new replicas have the pages.
       if (records.length === 0) await this.#store.pages.forget(tree, { live: [], until: endOf(Infinity) });
       return records.length === 0 ? 'next-sweep' : 'changed';
     }
-    // The write intent of a transaction may need the pages of both the old and the new version. It will be resolved shortly.
+    // A transaction's write intent may need the pages of both the old and the new version. Intents are resolved quickly, so retry later.
     if (!this.#vouchesFor(partition) || records.some(({ isIntent }) => isIntent)) return 'next-sweep';
     if (root !== undefined) {
       const isWhole = damaged === 0 || (await this.#trees.mend(root));
@@ -134,11 +139,11 @@ export class PageSweep {
       if (pages <= live * (1 + deadShareMax) + deadMin) return isWhole ? 'changed' : 'next-sweep';
     }
     const [record, ...others] = records;
-    // Two keys with one token are so rare that their garbage may stay.
+    // Token collisions are so rare that the garbage of colliding keys is not collected.
     if (others.length > 0) return 'changed';
     let until = endOf(this.#store.floorOf(partition));
     let live: Awaited<ReturnType<WholeTrees['namesBelow']>> = [];
-    // Without a consensus version, all pages up to the stability floor are dead.
+    // If the key has no version written by consensus, all pages up to the tombstone GC watermark are dead.
     if (record?.agreed === true) {
       const decided = await this.#decided(record, signal);
       if (decided === undefined) return 'next-sweep';
@@ -152,12 +157,13 @@ export class PageSweep {
   }
 
   /**
-   * Rewrites a key and returns the chosen version, if this node holds it or a later version derived from it. A version is chosen once a
-   * quorum has it, so it may still be on its way to this disk.
+   * Commits the key again in a new Paxos round. Returns the chosen version if this node holds that version or a later one. A version is
+   * chosen once a quorum has it, so it may not have reached the local disk yet.
    */
   async #decided(key: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
     const { agreement, config, clock, homes } = this.#nodeContext;
-    // Consensus for this key does not run here. Later versions are plain writes or come from the home region, and bring their own pages.
+    // This region does not run consensus for the key. Later versions are blind writes or come from the key's home region, and bring their
+    // own pages.
     if (homes?.isAgreedHere(key) === false) return key;
     const written = await agreement.settle(key, config.timing.requestTimeoutMs, signal);
     if (written === undefined) return undefined;

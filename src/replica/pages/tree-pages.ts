@@ -1,9 +1,9 @@
 /**
  * Loads the pages of one copy-on-write B+tree while a request reads or updates it.
  *
- * Commands run synchronously, on pages that are in memory. If a command lacks a page, its result is discarded, and it runs again once
- * `load` has fetched the page. Each `load` also prefetches more pages than the previous one. So a script that reads page after page runs a
- * few times, instead of once for each page.
+ * Commands run synchronously, on pages that are in memory. If a command needs a page that is not in memory, its result is discarded, and it
+ * runs again once `load` has fetched the page. Each `load` also prefetches more pages than the previous one. So a script that reads page
+ * after page runs a few times, instead of once for each page.
  */
 
 import { textOfName, type PageName } from '../../core/pages/page-name.ts';
@@ -18,28 +18,31 @@ import type { PageLimits } from '../../core/pages/page-cut.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { PageCache } from './page-cache.ts';
 
-/** A collection up to this size is stored as a single value, which costs no more than writing a few pages. */
+/**
+ * The size above which a collection is stored as a B+tree. A smaller collection is stored as a single value, which costs no more to write
+ * than a few pages.
+ */
 export const treesFromBytes = 8_192;
 
 /**
- * The number of decoded pages that are kept. A command reads some pages several times, but a walk through a large collection reads each
- * page once.
+ * The maximum number of decoded pages to keep for reuse. Commands read some pages several times, but a scan of a large collection reads
+ * each page only once.
  */
 const decodedMax = 1_024;
 
-/** The loads that a command needs to descend one tree. Later loads also prefetch. */
+/** The number of loads that a command needs to get from the root to a leaf. Prefetching starts only after this many loads. */
 const loadsWithoutMore = 3;
 /** The maximum number of pages that one load prefetches: about 8 MiB. */
 const morePagesMax = 8_192;
 
-/** The disk, the cache and the other nodes that pages come from. */
+/** The sources of pages: the local disk, the cache and other nodes. */
 export interface PageSources {
-  /** Pages on this disk. */
+  /** The local page store. */
   readonly store: Pick<PageStore, 'get'>;
   readonly cache: PageCache;
   /** The size limits of new pages. */
   readonly limits: PageLimits;
-  /** Fetches pages from elsewhere. The result omits unavailable pages. */
+  /** Fetches pages that are not in the local store. The result omits unavailable pages. */
   fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]>;
 }
 
@@ -73,7 +76,7 @@ export class TreePages implements PageSource {
     return this.value.roots.map((root) => new PageTree(root, this, this.#sources.limits));
   }
 
-  /** Returns a `TreePages` with the same page sources, but with the roots of `trees`, which belong to one entry of this value. */
+  /** Returns a `TreePages` for the nested trees of one entry of this value. It has the roots of `trees`, and the same page sources. */
   within(trees: readonly PageTree[]): TreePages {
     const value = { began: this.value.began, roots: trees.map(({ root }) => root) };
     return new TreePages({ name: this.name, value, sources: this.#sources });
@@ -89,7 +92,7 @@ export class TreePages implements PageSource {
     return page;
   }
 
-  /** Reads a page from the local store; undefined if that would need to wait for the disk. */
+  /** Reads a page from the local store; undefined if the page is absent or can't be read synchronously. */
   #read(name: PageName): Page | undefined {
     const { cache, store } = this.#sources;
     const record = store.get(this.name, name);
@@ -98,7 +101,7 @@ export class TreePages implements PageSource {
       : decodePage(cache.keep(this.name, record));
   }
 
-  /** Whether a page was missing since the last `load`. */
+  /** Whether any page lookup has missed since the last `load`. */
   get isLacking(): boolean {
     return this.#missing.size > 0;
   }
@@ -135,7 +138,7 @@ export class TreePages implements PageSource {
     return found.values();
   }
 
-  /** Caches pages that were just written: the next update needs them, perhaps before they are on this disk. */
+  /** Caches newly written pages, because the next update may need them before they reach the local disk. */
   remember(pages: readonly RunPage[]): void {
     for (const { record } of pages) this.#sources.cache.keep(this.name, record);
   }
@@ -156,15 +159,15 @@ export function withPages<Result>(
   return pages === undefined ? { result: run() } : (runOnce(pages, run) ?? runWhenThere(pages, run));
 }
 
-/** The error to report when `withPages` has no result. */
+/** The error to report when `withPages` returns undefined because a page is unavailable. */
 export const restIsAway = {
   code: 'QUORUM_NOT_MET',
-  message: 'no node that has the rest of this value can be reached',
+  message: 'part of this value is not available on any reachable node',
 } as const;
 
 export type LoadedPages = Pick<TreePages, 'isLacking' | 'load'>;
 
-/** Adapts any loader to `withPages`, such as a loader for the pages of several trees. */
+/** Wraps a pair of functions as `LoadedPages`, so that `withPages` can use a custom loader. */
 export class PagesBehind implements LoadedPages {
   readonly #isLacking: () => boolean;
   readonly load: () => Promise<boolean>;
@@ -174,7 +177,7 @@ export class PagesBehind implements LoadedPages {
     this.load = load;
   }
 
-  /** The pages of several trees, loaded as if they were one. */
+  /** Combines the loaders of several trees into one. */
   static all(trees: readonly LoadedPages[]): PagesBehind {
     const load = async (): Promise<boolean> => {
       const lacking = trees.filter(({ isLacking }) => isLacking);
@@ -188,7 +191,7 @@ export class PagesBehind implements LoadedPages {
   }
 }
 
-/** Undefined if the function lacked a page. */
+/** Calls `run` once. Returns undefined if it hit a missing page. */
 function runOnce<Result>(pages: LoadedPages, run: () => Result): { readonly result: Result } | undefined {
   try {
     const result = run();

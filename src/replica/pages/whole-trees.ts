@@ -2,13 +2,13 @@
  * Maintains the invariant of values that are stored as B+trees: a replica that holds a version also holds all pages reachable from its
  * root. Such a tree is called "whole".
  *
- * Pages are stored from the leaves up. So a node that has a page has all pages below it, and the top pages of a version show what is
- * missing. A replica that was down reads and fetches only new pages.
+ * Pages are stored from the leaves up. A node that has a page therefore has all its descendants, so the search for missing pages stops at
+ * any page that is present. A replica that was down reads and fetches only the new pages.
  *
- * A pending owner (a node to which the partition is moving) at first accepts versions even if it lacks some of their pages: otherwise
- * updates of a large value would wait until the value has been fetched. The former owners have the pages meanwhile. Before the pending
- * owner declares its copy of the partition complete ("vouches" for it), it fetches all trees. From the final pass of that fetch on, it
- * accepts only whole trees.
+ * A pending owner (a node to which the partition is moving) initially accepts versions even if some of their pages are missing. Otherwise,
+ * updates of a large value would block until the whole value had been fetched. In the meantime, the previous owners still have the pages.
+ * The pending owner fetches all trees in two passes before it declares its copy of the partition complete. Once the second pass has
+ * started, it accepts only whole trees.
  */
 
 import { textOfName, type PageName } from '../../core/pages/page-name.ts';
@@ -26,21 +26,21 @@ import { pagesPerRequest } from '../../protocol/page-messages.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { PageSources } from './tree-pages.ts';
 
-/** Trees whose last whole version is remembered, which makes the check of the next one quicker. */
+/** The maximum number of trees whose last whole version is remembered. Knowing that version speeds up the check of the next version. */
 const storedMax = 1_024;
 
-/** Pages on this disk, and those of other nodes. */
+/** Access to pages in the local store and on other nodes. */
 type PageSupply = Pick<PageSources, 'fetch'> & { readonly store: PageStore };
 
-/** Pages that came with a version, by name. */
+/** The pages that were received together with a version, keyed by page name. */
 type GivenPages = ReadonlyMap<string, StoredRecord>;
 
 export class WholeTrees {
   readonly #exchange: PageSupply;
   readonly #checksum: Checksum;
-  /** Partitions in which this node takes only whole trees, although it does not vouch for them yet. */
+  /** Partitions that this node is still fetching, but for which it already accepts only whole trees. */
   readonly #strict = new Set<number>();
-  /** The last whole version of each tree that was stored here, least recently written first. */
+  /** The last whole version stored locally for each tree, least recently written first. */
   readonly #stored = new Map<TreeName, Dot>();
   /** The latest `fill` in flight for each tree. */
   readonly #filling = new Map<TreeName, Promise<boolean>>();
@@ -61,7 +61,7 @@ export class WholeTrees {
     const { began, roots } = splitTreeValue(record.version.value);
     const name = treeName(record.token, began);
     const given = givenOf(name, pages);
-    // If this version was made from the stored one, all of its older pages are here.
+    // If this version is derived from the stored version, the pages that it inherits are already present and need no check.
     const stored = this.#stored.get(name);
     const from = stored !== undefined && fateOf(stored, record, 0) === 'took-effect' ? stored : undefined;
     const isHere = (page: PageName): boolean => {
@@ -72,7 +72,7 @@ export class WholeTrees {
     return roots.every((root) => namesInBytes(root, from).every(isHere));
   }
 
-  /** Notes the whole version that this node holds. */
+  /** Records that this node has stored `record` and all its pages. */
   noteStored(record: StoredRecord): void {
     if (record.isIntent) for (const each of possibleRecords(record)) this.noteStored(each);
     if (!record.isTree) return;
@@ -84,8 +84,11 @@ export class WholeTrees {
   }
 
   /**
-   * Stores the missing pages of a version. `pages` came with it, and the rest are fetched. False if a page is unavailable. Versions of one
-   * tree are filled sequentially, because they share most pages: after a lost disk, several arrive while the first is fetched.
+   * Stores the missing pages of a version, taking them from `pages` or fetching them from other nodes. Returns false if a page is
+   * unavailable.
+   *
+   * Versions of one tree are filled sequentially, to avoid fetching their shared pages twice. After a disk loss, several versions may
+   * arrive while the first is still being fetched.
    */
   async fill(record: StoredRecord, pages: readonly RunPage[] = []): Promise<boolean> {
     if (record.isIntent) {
@@ -105,7 +108,7 @@ export class WholeTrees {
     }
   }
 
-  /** Stores the missing pages among these, each after the pages below it. */
+  /** Stores each page in `names` that is missing, after storing its descendants. Returns false if a page is unavailable. */
   async #bring(tree: TreeName, names: readonly PageName[], given: GivenPages): Promise<boolean> {
     const { store } = this.#exchange;
     const missing = names.filter((name) => !store.has(tree, name));
@@ -124,15 +127,16 @@ export class WholeTrees {
   }
 
   /**
-   * Makes all trees of a partition whole, even after a lost disk. False if a page is unavailable, or the signal has aborted. `arrived`
-   * resolves once all versions that were accepted earlier are in the store.
+   * Makes all trees of a partition whole, even after a disk loss. Returns false if a page is unavailable or `signal` is aborted. `arrived`
+   * must resolve once all previously accepted versions are in the store.
    */
   async fillPartition(
     partition: number,
     signal: AbortSignal,
     arrived: () => Promise<void>,
   ): Promise<boolean> {
-    // The first pass fetches most pages, while new versions are still accepted without their pages. So the final pass is short.
+    // The first pass fetches most pages while new versions are still accepted without their pages. This keeps the second, strict pass
+    // short.
     if (!this.#strict.has(partition) && !(await this.#fillAll(partition, signal))) return false;
     this.#strict.add(partition);
     await arrived();
@@ -149,7 +153,7 @@ export class WholeTrees {
     return true;
   }
 
-  /** Reads every page below a version, and fetches those that are missing or can't be read. */
+  /** Walks the tree of a version, and fetches any missing or unreadable pages. Returns false if a page is unavailable. */
   async mend(record: StoredRecord): Promise<boolean> {
     const { name, parts } = topOf(record);
     return await this.#mendParts(name, parts);
@@ -176,7 +180,7 @@ export class WholeTrees {
   }
 
   /**
-   * The names of all pages below a version; undefined if one is missing, because the names below it are unknown then.
+   * The names of all pages reachable from a version's root. Undefined if an inner page is missing, since its descendants are then unknown.
    */
   async namesBelow(record: StoredRecord): Promise<readonly PageName[] | undefined> {
     const { name: tree, parts: uppermost } = topOf(record);
@@ -194,7 +198,7 @@ export class WholeTrees {
     return (await look(uppermost)) ? names : undefined;
   }
 
-  /** Stores pages that arrive before their version, if this node has all pages below them. Never rejects. */
+  /** Stores pages that arrive ahead of their version. Skips any page whose descendants are not all present. Never rejects. */
   async keep(pages: readonly RunPage[]): Promise<void> {
     const given = new Set<string>();
     const kept = pages.filter(({ tree, record }) => {
@@ -204,7 +208,7 @@ export class WholeTrees {
       given.add(tree + textOfName(record.key));
       return true;
     });
-    // The missing pages are fetched when their version is stored.
+    // A failure is harmless: missing pages are fetched when their version is stored.
     await this.#exchange.store.put(runOf([], this.#checksum, kept)).catch(() => undefined);
   }
 }

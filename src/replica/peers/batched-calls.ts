@@ -1,9 +1,9 @@
 /**
- * Batches RPCs, so that each peer gets one message whatever the replica sets of the keys.
+ * Batches RPCs, so that each peer receives one message even if the keys belong to different replica sets.
  *
- * Quorums, hints and hedging are tracked per replica set, and nine nodes have 84 replica sets. So the calls made within `together` are
- * joined by peer when it returns (joined-request.ts), and each caller gets its share of the reply. Nothing waits for more calls to arrive.
- * A call that shares no message is encoded once for all its peers.
+ * Quorums, hints and hedging are tracked per replica set, so callers make one call per set. A nine-node cluster already has 84 sets. Calls
+ * made inside `together` are queued, and merged per peer when it returns (joined-request.ts). Each caller receives its part of the reply.
+ * No call is delayed to wait for further calls. A call that is not merged is encoded once for all its peers.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -15,7 +15,7 @@ type DirectCalls = Pick<RemoteCalls, 'ask' | 'askOne' | 'flushAfter' | 'isOver' 
 
 /** The RPC interface that a node's components use. */
 export interface PeerCalls extends DirectCalls {
-  /** Runs `work`. The reads, writes and prepares that it sends to one peer share a message. */
+  /** Runs `work`, and merges the reads, writes and prepares that it sends into one message per peer. */
   together(work: () => void): void;
 }
 
@@ -27,7 +27,7 @@ interface Call {
   readonly onLateReply: OnLateReply | undefined;
 }
 
-/** The calls in one message, in the order of their keys. */
+/** The calls merged into one message, in the order in which their keys appear in it. */
 interface Batch {
   readonly peer: NodeId;
   readonly request: JoinedRequest;
@@ -37,7 +37,7 @@ interface Batch {
 export class BatchedCalls implements PeerCalls {
   readonly #calls: DirectCalls;
   readonly #terms: JoiningTerms;
-  /** Undefined outside of `together`. */
+  /** The calls queued by the running `together`; undefined outside it. */
   #queued: Call[] | undefined;
 
   constructor(calls: DirectCalls, terms: JoiningTerms) {
@@ -79,7 +79,7 @@ export class BatchedCalls implements PeerCalls {
     }
   }
 
-  /** A joined message is sent at the position of its first call, so each peer gets the calls in order. */
+  /** Sends the calls, merged per peer. Each batch is sent in place of its first call, so each peer receives the calls in order. */
   #sendByPeer(calls: readonly Call[]): void {
     const ofPeers = new Map<NodeId, Batch[]>();
     const begun = calls.map((call) => call.peers.flatMap((peer) => this.#addTo(ofPeers, peer, call)));
@@ -93,7 +93,7 @@ export class BatchedCalls implements PeerCalls {
     });
   }
 
-  /** Adds a call to a batch of the peer. Returns that batch if it is a new one. */
+  /** Adds a call to a compatible batch for `peer`, or starts a new batch. Returns the batch only if it is new. */
   #addTo(ofPeers: Map<NodeId, Batch[]>, peer: NodeId, call: Call): Batch | readonly [] {
     const batches = ofPeers.get(peer);
     const last = batches?.findLast(({ request }) => request.isLike(call.request, call.timeoutMs));
@@ -111,7 +111,7 @@ export class BatchedCalls implements PeerCalls {
   }
 
   #sendBatch({ peer, request, calls }: Batch, timeoutMs: number): void {
-    // Hints and further reads that follow from one reply share their messages too.
+    // Also batch any hints and follow-up reads that the callbacks send.
     const onResult: OnResult = (_, result) =>
       this.together(() => request.split(result).forEach((share, at) => calls[at]?.onResult(peer, share)));
     const onLateReply: OnLateReply = (_, reply) =>

@@ -1,10 +1,11 @@
 /**
- * The table of RPCs in flight, by the sequence number that their replies carry.
+ * The table of in-flight RPCs, keyed by the sequence number that their replies carry.
  *
- * A sequence number gives the call's slot in a ring buffer, and is skipped while an older call occupies that slot. A `Map` would work, but
- * burdens the garbage collector. With tens of thousands of short-lived entries, its hash table is rebuilt constantly. Each old table
- * references the next, so once one of them reaches the old generation, every past call survives until the next full collection. Measured on
- * a busy node: a third of all allocated memory was copied twice for nothing.
+ * The table is a ring buffer indexed by sequence number. A number is skipped if an older call still occupies its slot.
+ *
+ * A `Map` would work, but burdens the garbage collector. With tens of thousands of short-lived entries, its hash table is rebuilt
+ * constantly. Each old table references the next, so once a table reaches the old generation, every later call survives until the next full
+ * collection. On a busy node, this caused a third of all allocated memory to be copied twice needlessly.
  */
 
 const placesMin = 64;
@@ -14,7 +15,7 @@ export class CallTable<Call extends { readonly sequence: number }> {
   #count = 0;
   #sequence = 0;
 
-  /** Returns a sequence number that no call in flight uses. If it is used, `add` must be called before the next number is taken. */
+  /** Returns a sequence number that no in-flight call uses. To use the number, call `add` before the next `nextSequence`. */
   nextSequence(): number {
     if (2 * this.#count >= this.#places.length) this.#grow();
     const mask = this.#places.length - 1;
@@ -24,7 +25,7 @@ export class CallTable<Call extends { readonly sequence: number }> {
     return this.#sequence;
   }
 
-  /** Adds the call with the latest number. */
+  /** Adds a call, which must have the number most recently returned by `nextSequence`. */
   add(call: Call): void {
     this.#places[call.sequence & (this.#places.length - 1)] = call;
     this.#count++;

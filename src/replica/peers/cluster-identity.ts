@@ -1,18 +1,19 @@
 /**
  * The cluster id that this node presents to its peers (`core/ring/cluster-id.ts`).
  *
- * Members connect only if their ids are equal. So a node whose cluster record has no id (its disk is empty or restored, or it missed the
- * version that introduced the id) must adopt the id first. A peer's reply does not prove that its id is the right one, since addresses are
- * reused. The node adopts a member's id in two cases:
+ * Members connect only if their ids are equal. A node's cluster record may lack the id, because its disk is empty or restored, or because
+ * it missed the version that introduced the id. Such a node must first adopt the id from a peer. A peer's reply does not prove that its id
+ * is the right one, since addresses are reused. The node adopts a member's id in two cases:
  *
- * - The two nodes have met before: one remembers the disk generation of the other. Generations are random, like cluster ids.
+ * - The two nodes have met before: either node remembers the other's disk generation (a random id of the data directory).
  * - This node has never met that member, and each has reached the other at its configured address. A stale address works in one direction
  *   only.
  *
- * If this node remembers another disk for that member, and the member does not know this node, then this node has data of another cluster,
- * and does not join.
+ * If this node remembers a different disk generation for that member, and the member does not know this node, then this node's data belongs
+ * to another cluster. In that case it does not join.
  *
- * An adopted id is not stored. The cluster record that contains it arrives later, and after a crash the node adopts it again.
+ * An adopted id is persisted only later, when the cluster record that contains it arrives. If the node crashes before then, it adopts the
+ * id again.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -25,9 +26,9 @@ export class ClusterIdentity implements ClusterAdmission {
   readonly #memory: Pick<LifeMemory, 'known'>;
   readonly #observer: Observer;
   #id: string | undefined;
-  /** The latest id that each member has offered in each direction. */
+  /** The latest cluster id offered by each member, on inbound and on outbound connections. */
   readonly #offered = { inbound: new Map<NodeId, string>(), outbound: new Map<NodeId, string>() };
-  /** Members whose id was declined, which is logged once. */
+  /** Members whose cluster id this node has declined. Used to log the warning only once per member. */
   readonly #declined = new Set<NodeId>();
 
   constructor(memory: Pick<LifeMemory, 'known'>, observer: Observer) {
@@ -54,7 +55,7 @@ export class ClusterIdentity implements ClusterAdmission {
     const knownDisk = this.#memory.known(peer)?.log.generation;
     if (!offer.hasMet && knownDisk !== offer.disk) {
       if (knownDisk !== undefined) {
-        // An inbound hello doesn't tell whether the peer has met this node.
+        // Warn only on outbound connections, because an inbound handshake doesn't report whether the peer has met this node.
         if (direction === 'outbound') this.#logDeclined(peer, clusterId);
         return false;
       }
@@ -72,8 +73,8 @@ export class ClusterIdentity implements ClusterAdmission {
     if (this.#declined.has(peer)) return;
     this.#declined.add(peer);
     const message =
-      `${peer} belongs to cluster ${clusterId}, and this data directory was used with another ${peer}, so it may belong to ` +
-      'another cluster. Check the addresses; to make this node a member there, start it with an empty data directory';
+      `${peer} belongs to cluster ${clusterId}, but this data directory was used with another ${peer}, so this node may belong to ` +
+      `a different cluster. Check the peer addresses. To join ${peer}'s cluster, start this node with an empty data directory`;
     this.#observer.log('warn', 'cluster-id.declined', message, { peer });
   }
 }

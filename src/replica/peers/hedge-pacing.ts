@@ -8,7 +8,7 @@
 
 import { replicaLimits } from '../replica-limits.ts';
 
-/** Extra requests per read. */
+/** The maximum fraction of reads that may be hedged. */
 const hedgeShare = 0.05;
 
 export class HedgePacing {
@@ -17,7 +17,7 @@ export class HedgePacing {
   #allowance: number = replicaLimits.hedgeBurst;
 
   constructor(options: {
-    /** Config `hedgeAfterMs`. */
+    /** The maximum hedging delay (the `hedgeAfterMs` setting). */
     readonly delayMsMax: number;
     /** The time within which nearly all replies arrive. */
     readonly usualMsMax: () => number;
@@ -32,12 +32,12 @@ export class HedgePacing {
     return Math.min(this.#delayMsMax, Math.max(replicaLimits.hedgeAfterMsMin, this.#usualMsMax()));
   }
 
-  /** Milliseconds between two checks. */
+  /** The interval between a read's checks for missing replies. */
   get nextLookMs(): number {
     return Math.min(this.#delayMsMax, replicaLimits.suspectAfterMsMin);
   }
 
-  /** Returns true if a read may ask one more replica; false if the share is used up. */
+  /** Takes one hedge from the budget. Returns false if the budget is exhausted. */
   takeHedge(): boolean {
     if (this.#allowance < 1) return false;
     this.#allowance--;

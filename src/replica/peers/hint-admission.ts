@@ -1,9 +1,9 @@
 /**
  * Rate-limits hints for a replica that is up, with one token bucket per replica.
  *
- * A replica that is down gets a hint for every write that it misses. A replica that is up but overloaded would get its whole load a second
- * time, as hints for writes that it may have stored after all. So beyond `replicaLimits.hintsPerSecondWhileUp` such writes are left to
- * anti-entropy.
+ * A replica that is down gets a hint for every write that it misses. For a replica that is up but overloaded, that would double its load,
+ * with hints for timed-out writes that it may have stored anyway. So such a replica gets at most `replicaLimits.hintsPerSecondWhileUp`
+ * hints per second, and anti-entropy repairs the remaining writes.
  */
 
 import type { NodeId } from '../../core/config.ts';

@@ -38,7 +38,7 @@ export interface JoiningTerms {
  */
 const sameMs = 2;
 
-/** A traced request has its own span, so it is never joined. */
+/** Whether a request can be joined with others. A traced request never is, because it needs its own span. */
 export function isJoinable(request: Request & Traced): request is JoinableRequest {
   const { kind } = request;
   const isOfKeys = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
@@ -107,7 +107,7 @@ export class JoinedRequest {
       : { kind: 'get-mixed', timeoutMs, tokens, keys };
   }
 
-  /** One result for each request, in their order. A failure applies to all. */
+  /** Splits the result into one result per original request, in order. If the joined request failed, every request gets that failure. */
   split(result: Reply): Reply[];
   split(result: CallResult): CallResult[];
   split(result: CallResult): CallResult[] {

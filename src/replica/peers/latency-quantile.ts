@@ -8,7 +8,7 @@
 
 /** Share of samples that may exceed the estimate. */
 const shareAbove = 0.02;
-/** Relative size of a step up; a step down is smaller by `shareAbove`. */
+/** The relative size of an upward step. A downward step is `shareAbove` times this size. */
 const step = 0.05;
 const estimateMsMin = 0.1;
 

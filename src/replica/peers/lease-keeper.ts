@@ -1,11 +1,11 @@
 /**
  * Grants advisory leases on contended keys. The lease holder runs the next Paxos round.
  *
- * Proposers that prepare the same key at the same time keep refusing each other. So once a node has seen contention on a key, it asks the
- * first live replica for a lease before it prepares. Leases are only an optimization. Paxos alone keeps the key correct, even if a lease is
- * lost, granted twice or left unused.
+ * Proposers that prepare the same key concurrently keep preempting each other. So once a node has seen contention on a key, it requests a
+ * lease from the key's first live replica before it prepares. Leases are only an optimisation. Paxos alone keeps the key correct, even if a
+ * lease is lost, granted twice or left unused.
  *
- * A node with a slow change function asks again during its lease, which extends it. Waiting nodes are notified that the lease continues.
+ * A lease holder whose update is slow extends its lease by requesting it again. The waiting nodes are then told to retry.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -21,14 +21,14 @@ interface WaitingNode {
   readonly tell: (given: LeaseGiven) => void;
 }
 
-/** An extended lease lasts this many times as long as a new lease. Its holder renews it well within that time. */
+/** An extended lease lasts this many times as long as a new lease. The holder renews it well before it expires. */
 const keptFactor = 4;
-/** A node that waits for an extended lease gets a reply after this time, which shows that this node is alive. */
+/** How long a request waits for an extended lease before it gets `none`. The reply shows the requester that this node is still alive. */
 const toldAfterMs = 100;
 
 interface KeyLease {
   readonly node: NodeId;
-  /** In the order of arrival. */
+  /** The nodes waiting for the lease, in order of arrival. */
   readonly waiting: WaitingNode[];
   readonly isKept: boolean;
   readonly cancelEnd: CancelTimer;
@@ -39,7 +39,7 @@ export class LeaseKeeper {
   /** The current leases, by key. */
   readonly #leases = new Map<string, KeyLease>();
 
-  /** Peers that did not answer this node's lease request, and until when they are skipped (monotonic time). */
+  /** Peers that did not reply to this node's lease requests, mapped to the monotonic time until which they are skipped. */
   readonly silentPeers = new Map<NodeId, number>();
   readonly #keyLeaseMsMax: number;
   readonly #silentMs: (node: NodeId) => number;
@@ -51,11 +51,11 @@ export class LeaseKeeper {
   ) {
     this.#clock = clock;
     this.#silentMs = silentMs;
-    // If a node fails during its lease, the next node must still be able to finish within its timeout.
+    // Keep leases short, so that if the holder fails, the next node can still finish within its request timeout.
     this.#keyLeaseMsMax = Math.min(replicaLimits.keyLeaseMsMax, requestTimeoutMs / 4);
   }
 
-  /** Resolves when the node has the lease, or when it should ask again. */
+  /** Requests the lease on `key` for `node`. Resolves when the lease is granted, or with `none` if the node should retry. */
   take(key: KeyBytes, node: NodeId): Promise<LeaseGiven> {
     const name = keyText(key);
     const lease = this.#leases.get(name);
@@ -82,8 +82,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * Releases a node's lease, unless that has expired. If the node is still waiting for the lease, it gets `none`: a node that releases
-   * while it waits has either continued without the lease, or will ask again for another transaction.
+   * Releases the lease if `node` still holds it. If `node` is waiting for the lease instead, its request resolves with `none`. Such a node
+   * has either continued without the lease, or will request it again for another transaction.
    */
   end(key: KeyBytes, node: NodeId): void {
     const name = keyText(key);
@@ -103,7 +103,7 @@ export class LeaseKeeper {
     if (lease === undefined) return;
     lease.cancelEnd();
     this.#leases.delete(name);
-    // Skip silent nodes, which would hold each lease until it expires.
+    // Skip unresponsive nodes, which would hold the lease until it expires.
     let next = lease.waiting.shift();
     while (next !== undefined && this.#silentMs(next.node) >= this.#keyLeaseMsMax) {
       next.tell('none');

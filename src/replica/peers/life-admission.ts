@@ -2,17 +2,17 @@
  * Admits peers, and detects that this node's own disk was lost, rolled back or copied. A `NodeLife` identifies one incarnation of a node,
  * from process start to exit (`core/node-life.ts`).
  *
- * - A connecting peer is checked against its latest known incarnation, and against the longest log that this incarnation has reported.
- * - If a peer rejects this incarnation without ever having accepted it, the peer has seen an incarnation that this disk has no record of:
- *   the disk was rolled back. The node must restart with a new incarnation and actor id, and assume that every partition may have lost
- *   writes (`onRolledBack`).
- * - If a peer rejects this incarnation after accepting it, a second process has taken this node's id. The same holds if the peer keeps
- *   seeing another incarnation as alive for longer than `idInUseGraceMs`. Two such processes would reject each other for ever, so the
+ * - A connecting peer is checked against its latest known incarnation, and against the greatest log length reported by that incarnation.
+ * - If a peer rejects this node's incarnation without ever having accepted it, the peer has seen an incarnation that this disk has no
+ *   record of. This means that the disk was rolled back. The node must restart with a new incarnation and actor id (the writer id in its
+ *   versions), and assume that every partition may have lost writes (`onRolledBack`).
+ * - If a peer rejects this node's incarnation after accepting it, a second process is using this node's id. The same holds if the peer
+ *   keeps seeing another incarnation as alive for longer than `idInUseGraceMs`. Two such processes would reject each other for ever, so the
  *   rejected process exits (`onIdInUse`).
  *
- * The restarts can't loop. The new incarnation number exceeds both the previous number and the number that the peer knows. The disk
- * generation is new too, so peers stop comparing the log's length with the former log. If peers remember different incarnations, the node
- * restarts at most once for each.
+ * The restarts can't loop. The new incarnation number exceeds both the previous number and the number that the peer knows. The node also
+ * gets a new disk generation (a random id), so peers discard the log length that they remember. If peers remember different incarnations,
+ * the node restarts at most once for each of them.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -35,7 +35,7 @@ import type {
 /** Remembers the latest incarnation of each peer; `storage/node-files/known-peers.ts` persists them across restarts. */
 export interface LifeMemory {
   known(peer: NodeId): LoggedLife | undefined;
-  /** Resolves once the incarnation is stored. Returns undefined if there is nothing to wait for. Never rejects. */
+  /** Stores a peer's incarnation, and resolves once it is durable. Returns undefined if no write is needed. Never rejects. */
   remember(peer: NodeId, life: LoggedLife): Promise<void> | undefined;
   /** Records that a peer's log now has `entries` durable entries. `nowMs` is monotonic time. */
   logReached(peer: PeerIdentity, entries: number, nowMs: number): void;
@@ -43,7 +43,10 @@ export interface LifeMemory {
 
 /** At most one of these callbacks is called, and only once. */
 interface OwnLifeEvents {
-  /** `known` is the incarnation of this node that the peer remembers. The next incarnation number must be higher. */
+  /**
+   * Called when a peer reveals that this node's disk was rolled back. `known` is the incarnation of this node that the peer remembers. The
+   * next incarnation number must be higher.
+   */
   onRolledBack(by: NodeId, known: NodeLife): void;
   onIdInUse(reason: string): void;
 }
@@ -61,11 +64,11 @@ export class LifeAdmission implements Admission {
   readonly #options: LifeAdmissionOptions | undefined;
   readonly #memory: LifeMemory;
   readonly #welcomedBy = new Set<NodeId>();
-  /** When each peer first said that this node's id is in use. */
+  /** When each peer first reported that this node's id is in use. */
   readonly #inUseSinceMs = new Map<NodeId, number>();
   #hasTold = false;
 
-  /** Without options, incarnations are remembered only in memory, and no events about this node are reported. */
+  /** If `options` is omitted, peers' incarnations are kept only in memory, and `onRolledBack` and `onIdInUse` are never reported. */
   constructor(options?: LifeAdmissionOptions) {
     this.#options = options;
     this.cluster = options?.cluster;
@@ -106,8 +109,8 @@ export class LifeAdmission implements Admission {
       const met = code === 'ID_IN_USE' ? describeLife(known) : describeKnownLife(known, self);
       events.onIdInUse(
         `another process runs as ${self.id}: this process is ${describeLife(self)}, but ${peer} has seen ` +
-          `${met}. Each node needs an id and a data directory of its own, and a copy of a data ` +
-          'directory must not run beside the original',
+          `${met}. Each node needs its own id and data directory. Do not run a copy of a data ` +
+          'directory at the same time as the original',
       );
     } else if (code === 'ROLLED_BACK') {
       this.#hasTold = true;
@@ -116,8 +119,8 @@ export class LifeAdmission implements Admission {
   }
 
   /**
-   * Peers consider a dead process alive for a few seconds. If they report the id as in use for longer, another process with this id is
-   * running.
+   * Whether a peer has been reporting this node's id as in use for at least `idInUseGraceMs`. A dead process is considered alive for only a
+   * few seconds, so a longer period means that another process with this id is running.
    */
   #isInUseForLong(peer: NodeId): boolean {
     const nowMs = this.#options?.monotonicNow() ?? 0;

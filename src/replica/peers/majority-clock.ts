@@ -1,15 +1,18 @@
 /**
- * Computes bounds on the time that a majority of the clocks shows (`core/time-bounds.ts`), from the readings in heartbeats. It does no I/O.
+ * Computes lower and upper bounds on the time shown by a majority of the nodes' clocks (`core/time-bounds.ts`), from the clock readings in
+ * heartbeats. It does no I/O.
  *
- * Only the clocks of members that own partitions count, so a join changes nothing, and every node derives the same set from the cluster
- * record. After a rebalance, the previous owners still count for a while, since majorities of two different sets need not share a clock.
+ * Only the clocks of members that own partitions count. A joining node therefore has no effect, and every node derives the same set from
+ * the cluster record. After a rebalance, the previous owners still count for a while, since majorities of the old and new sets need not
+ * overlap.
  *
- * An old reading, plus the time elapsed since, is still an upper bound on the peer's clock unless that clock jumps forward. So `latestMs`
- * can use old readings. An old reading is no longer a lower bound if the clock is set back, so `earliestMs` uses fresh readings. When
- * clocks are set back, `latestMs` decreases only once all readings from before the change have stopped counting as fresh.
+ * An old reading, plus the time elapsed since, is still an upper bound on the peer's clock unless that clock jumps forward. So the upper
+ * bound `latestMs` can use old readings. An old reading is no longer a lower bound if the clock is set back, so the lower bound
+ * `earliestMs` uses only fresh readings. When clocks are set back, `latestMs` decreases only once all readings from before the change are
+ * stale.
  *
- * A node that no longer reaches a majority keeps using its old readings, widened by the maximum drift. Its lower bound then never exceeds
- * any clock that it can still read.
+ * A node that no longer reaches a majority keeps using its old readings, widened by the maximum drift. It also caps its lower bound at the
+ * earliest clock that it can still read.
  */
 
 import type { NodeId, Timing } from '../../core/config.ts';
@@ -19,7 +22,7 @@ import { driftMax, type ClockDifference } from './member-clocks.ts';
 /** How long the previous owners still count after a rebalance. Leases with a TTL up to this value are safe across any rebalance. */
 export const formerOwnersMs = 60_000;
 
-/** The clocks of this node at one moment. */
+/** A snapshot of this node's clocks. */
 export interface OwnClocks {
   readonly machineMs: number;
   /** The cluster time (member-clocks.ts), which this node uses for reads. */
@@ -29,7 +32,7 @@ export interface OwnClocks {
 
 /** The members that own partitions. */
 export interface Owners {
-  /** Sorted. */
+  /** The owners other than this node, sorted by id. */
   readonly peers: readonly NodeId[];
   readonly hasSelf: boolean;
 }
@@ -37,13 +40,15 @@ export interface Owners {
 type ClockTiming = Pick<Timing, 'clockSkewMsMax' | 'peerDownAfterMs' | 'heartbeatMs'>;
 
 export class MajorityClock {
-  /** How many heartbeats pass between two readings of one clock. */
+  /** The number of heartbeats between successive readings of the same peer's clock. */
   beatsPerReading = 1;
   readonly #timing: ClockTiming;
   readonly #differences = new Map<NodeId, ClockDifference>();
   #owners: Owners = { peers: [], hasSelf: true };
   #former: { readonly owners: Owners; readonly untilMs: number }[] = [];
-  /** Recent upper bounds as offsets from the monotonic time, the highest and oldest first. */
+  /**
+   * A sliding-window maximum of recent upper bounds, stored as offsets from the monotonic time. The first entry is the oldest and highest.
+   */
   readonly #recent: { readonly offsetMs: number; readonly untilMs: number }[] = [];
   /** The bounds for the current millisecond. */
   #cached: { readonly own: OwnClocks; readonly bounds: TimeBounds } | undefined;
@@ -69,13 +74,13 @@ export class MajorityClock {
 
   /** Records the latest reading of a peer's clock. */
   told(peer: NodeId, difference: ClockDifference): void {
-    // The earlier bounds lacked this clock, and so may be far too high.
+    // Discard the earlier upper bounds. They were computed without this peer's clock, so they may be far too high.
     if (!this.#differences.has(peer)) this.#recent.length = 0;
     this.#differences.set(peer, difference);
     this.#cached = undefined;
   }
 
-  /** The bounds at this moment. Must be called at each heartbeat too, to notice clocks that are set back. */
+  /** The current bounds. Must also be called at each heartbeat, to detect clocks that are set back. */
   bounds(own: OwnClocks): TimeBounds {
     const cached = this.#cached;
     if (cached?.own.machineMs === own.machineMs && own.monotonicMs - cached.own.monotonicMs < 1)
@@ -122,12 +127,12 @@ export class MajorityClock {
     return { leastMs, mostMs: byAll.mostMs };
   }
 
-  /** How long a reading stays fresh: until its peer would count as down for not answering the next probe. */
+  /** How long a reading stays fresh: the time until the next probe, plus the wait after which an unresponsive peer is considered down. */
   get #freshMs(): number {
     return this.#timing.peerDownAfterMs + (this.beatsPerReading - 1) * this.#timing.heartbeatMs;
   }
 
-  /** The maximum upper bound over the period for which a reading stays fresh, plus one heartbeat. */
+  /** Records `mostMs`, and returns the highest upper bound seen within the last `#freshMs` plus one heartbeat. */
   #greatestRecent(mostMs: number, { monotonicMs }: OwnClocks): number {
     const recent = this.#recent;
     const offsetMs = mostMs - monotonicMs;

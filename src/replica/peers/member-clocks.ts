@@ -2,14 +2,15 @@
  * The cluster time: the latest time that a majority of the members' clocks has reached. A single wrong clock is outvoted. The node with the
  * wrong clock uses the cluster time instead, for timestamps and checks. This class does no I/O.
  *
- * Each heartbeat reply carries the peer's wall clock. The peer read it between the request and the reply, so its offset from this node's
- * monotonic time lies between two bounds, which further replies narrow (Marzullo and Owicki 1983). The offset stays valid while the peer is
- * down. This node's own clock is used unchanged, unless it lies outside the range that the other clocks allow.
+ * Each heartbeat reply carries the peer's wall clock. The peer read it between the request and the reply, which gives a lower and an upper
+ * bound on that clock's offset from this node's monotonic time. Further replies narrow the bounds (Marzullo and Owicki 1983). The offset
+ * stays valid while the peer is down. This node's own clock is used unchanged, unless it lies outside the range that the other clocks
+ * allow.
  *
- * All clocks may also have been ahead together and then been set back. New versions must still exceed the timestamps issued meanwhile. So
- * each member's highest reading is remembered if it lies in the future. A future time is accepted if a majority of the clocks has shown it,
- * or if two members have issued or accepted it as a timestamp. Two are enough because a key's replicas may be the only members that still
- * know of that time.
+ * All clocks may also run ahead together and later be set back. New timestamps must still exceed those issued while the clocks were ahead.
+ * So each member's highest reading is remembered if it is ahead of the cluster time. A future time is accepted if a majority of the clocks
+ * has shown it, or if two members have issued or accepted it as a timestamp. Two are enough because a key's replicas may be the only
+ * members that still know of that time.
  */
 
 import type { Clock } from '../../ports/clock.ts';
@@ -19,12 +20,12 @@ import type { NodeId } from '../../core/config.ts';
 export interface ClockDifference {
   readonly leastMs: number;
   readonly mostMs: number;
-  /** When the last heartbeat was sent, and when its reply arrived. */
+  /** When the last heartbeat was sent (`askedAtMs`) and when its reply arrived (`atMs`), in monotonic time. */
   readonly askedAtMs: number;
   readonly atMs: number;
 }
 
-/** Two clocks drift apart by less than this share of the time that passes. */
+/** The assumed maximum drift between two clocks, as a fraction of elapsed time. */
 export const driftMax = 0.002;
 
 export class MemberClocks {
@@ -33,7 +34,7 @@ export class MemberClocks {
   readonly #differences = new Map<NodeId, ClockDifference>();
   readonly #reached = new Map<NodeId, number>();
   /**
-   * Bounds of this node's wall clock, relative to the monotonic time. Outside of these bounds the clock is
+   * The range that the other clocks allow for this node's wall clock, as offsets from the monotonic time. A clock outside this range is
    * outvoted.
    */
   #lowMs = Number.NEGATIVE_INFINITY;
@@ -102,7 +103,7 @@ export class MemberClocks {
     return this.#differences.size + 1 >= this.#majority;
   }
 
-  /** True once another clock is known that can outvote this node's, or if there is no other. */
+  /** True once a peer has reported its clock, or if this node is the only member. */
   get hasHeardPeer(): boolean {
     return this.#differences.size > 0 || this.#majority === 1;
   }
@@ -130,7 +131,7 @@ export class MemberClocks {
   }
 
   /**
-   * The highest future time that is accepted. `ownMs` is the highest reading of this node's own clock, and `stampedMs` its highest
+   * The highest future time that this node accepts. `ownMs` is the highest reading of its own clock, and `stampedMs` is its highest
    * timestamp.
    */
   reachedMs(ownMs: number, stampedMs = 0): number {

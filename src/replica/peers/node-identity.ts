@@ -3,12 +3,12 @@
  * - The node's id.
  * - Its `NodeLife`, which identifies this run of the process: an incarnation number and a random number (`core/node-life.ts`). The
  *   incarnation increases at every start, and is on disk before it is used, so replies to an earlier incarnation are ignored.
- * - Its actor, the writer name in the version ids (dots) that it creates. It consists of the node id and a random generation id of the
- *   disk. A node that lost its disk gets a new generation, so it never mints an existing dot again.
+ * - Its actor, the writer id in the version ids that it creates. The actor consists of the node id and the disk's generation, a random id.
+ *   A node that lost its disk gets a new generation, so it never reuses a version id.
  *
  * Peers also check the length of the log within a generation: a disk that was rolled back has a shorter log. The incarnation is a plain
- * counter, not derived from a clock. So a node that returns with an old or empty disk has no higher incarnation than its peers have seen,
- * and they notice. Such a node calls `nextLife`, which picks a higher incarnation than the peers know, and a new generation.
+ * counter, not derived from a clock. So a node that returns with an old or empty disk presents an incarnation that its peers have already
+ * seen, and they reject it. The node then calls `nextLife`, which picks a new generation and a higher incarnation than the peers know.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -31,11 +31,11 @@ const lifeBound = 2 ** 32;
 export class NodeIdentity {
   /** This process as its peers see it. */
   readonly self: Introduction;
-  /** The actor of every dot minted here. */
+  /** The writer id in every version id that this process creates. */
   readonly actor: string;
   /** Every timestamp used before this start is below this bound. */
   readonly clockBoundAtStartMs: number;
-  /** No earlier incarnation has promised a ballot above this time in memory. */
+  /** The upper bound on the timestamps of Paxos ballots that earlier incarnations promised in memory only. */
   readonly promisedUntilMs: number;
   readonly #disk: Disk;
   readonly #random: Random;
@@ -103,8 +103,8 @@ export class NodeIdentity {
 
   /**
    * Starts a new incarnation, because a peer remembers an incarnation (`known`) that this disk has no record of. The node gets a higher
-   * incarnation number and a new actor, since the old actor may have minted dots that this disk has no record of. Peers will expect only
-   * the current log, of `logEntries` entries. Durable when it resolves. After the call, this identity saves nothing more.
+   * incarnation number and a new actor, since the old actor may have issued version ids that were lost from this disk. Peers reset the log
+   * length that they expect to `logEntries`. Resolves to the new identity once it is durable. The old identity rejects any further saves.
    */
   async nextLife(known: NodeLife, logEntries: number): Promise<NodeIdentity> {
     this.#isOver = true;
@@ -121,8 +121,8 @@ export class NodeIdentity {
   }
 
   /**
-   * Saves that timestamps below `wallMs` may have been used, and that ballots up to `promisedUntilWallMs` may have been promised in memory.
-   * `confirmedWallMs` is the latest confirmed timestamp.
+   * Persists the clock's bounds: timestamps below `wallMs` may have been used, and ballots up to `promisedUntilWallMs` may have been
+   * promised in memory. `confirmedWallMs` is the latest timestamp that was checked against a majority of the clocks.
    */
   saveClockBound(
     wallMs: number,
@@ -135,7 +135,7 @@ export class NodeIdentity {
       await saveNodeState(this.#disk, state);
       this.#state = state;
     };
-    // One save at a time, even after a failed one, because all replace the same file.
+    // Serialise the saves, because they all replace the same file. A failed save does not block the next.
     const saving = this.#saving.then(save, save);
     this.#saving = saving.catch(() => undefined);
     return saving;
@@ -143,10 +143,11 @@ export class NodeIdentity {
 }
 
 /**
- * The state of the node that a data directory belongs to; undefined when the directory is new. Must run
- * before anything in the directory is changed: a store opened with another cluster's partitions sets its
- * checkpoints and floors aside. Throws `CONFIG_INVALID` when the directory belongs to another node, cluster
- * or number of partitions.
+ * Loads the node state from the data directory; undefined if the directory is new. Throws `CONFIG_INVALID` if the directory belongs to
+ * another node or cluster, or has a different partition count.
+ *
+ * Must run before anything in the directory is modified, because opening the store with the wrong partition count discards its checkpoints
+ * and tombstone GC watermarks.
  */
 export async function loadOwnState(disk: Disk, config: NodeConfig): Promise<NodeState | undefined> {
   const state = await loadNodeState(disk);
@@ -156,8 +157,8 @@ export async function loadOwnState(disk: Disk, config: NodeConfig): Promise<Node
 }
 
 /**
- * Describes a foreign data directory, as the continuation of "it belongs to ...": its owner, and the remedy. Undefined if the state belongs
- * to this node or, if `id` is omitted, to any node of this cluster.
+ * If the data directory belongs to another node or cluster, returns text that completes "it belongs to ..." with the owner and the remedy.
+ * Otherwise returns undefined. If `id` is omitted, any node of this cluster is accepted as the owner.
  */
 export function foreignOwnerOf(
   state: NodeState,
@@ -171,7 +172,7 @@ export function foreignOwnerOf(
   }
   if (state.partitions !== partitions) {
     differences.push(
-      `a cluster of ${state.partitions} partitions, not ${partitions}: their number is fixed when a ` +
+      `a cluster of ${state.partitions} partitions, not ${partitions}: the partition count is fixed when a ` +
         `cluster is created, so set "partitions": ${state.partitions} in the nodes file`,
     );
   }
@@ -179,8 +180,11 @@ export function foreignOwnerOf(
   return `${differences.join('; ')}. Use the right directory or configuration.`;
 }
 
-/** Throws `ID_IN_USE` after the last incarnation, which no node reaches in a thousand years. */
+/** The next incarnation number. Throws `ID_IN_USE` if the numbers are exhausted, which does not happen in practice. */
 function incarnationAfter(incarnation: number): number {
   if (incarnation < incarnationMax) return incarnation + 1;
-  throw new StoreError('ID_IN_USE', `incarnation ${incarnation} is the last one; give this node another id`);
+  throw new StoreError(
+    'ID_IN_USE',
+    `the incarnation number has reached its maximum (${incarnation}); give this node a new id`,
+  );
 }

@@ -2,9 +2,9 @@
  * The failure detector: decides which peers count as up. It only guides routing; liveness never changes who owns a key. It does no I/O, and
  * takes `nowMs` as an argument.
  *
- * A peer is up while it is connected and has not been silent for `peerDownAfterMs`. Every frame counts as a sign of life. Silence counts
- * only once a probe goes unanswered, and then from at most one heartbeat before that probe. The reason is that in a large cluster two
- * healthy nodes may exchange nothing for seconds. A node whose own event loop has stalled does not count that time against its peers (cf.
+ * A peer is up while it is connected and has not been silent for `peerDownAfterMs`. Any received frame resets the silence. In a large
+ * cluster, two healthy nodes may exchange no messages for seconds. So silence counts only while a probe is unanswered, and is measured from
+ * at most one heartbeat before that probe. A node whose own event loop has stalled does not count that time against its peers (cf.
  * Lifeguard, Dadgar et al. 2017): their messages may have arrived and be waiting unread.
  */
 
@@ -16,7 +16,7 @@ interface PeerState {
   incarnation: number | undefined;
   connected: boolean;
   lastHeardMs: number | undefined;
-  /** When the first probe was sent since the peer was last heard from. */
+  /** When the oldest unanswered probe was sent; undefined if no probe is outstanding. */
   probedAtMs: number | undefined;
   condition: NodeCondition | undefined;
 }
@@ -38,7 +38,7 @@ export class PeerHealth {
     this.setPeers(options.peers);
   }
 
-  /** Forgets removed peers. The remaining peers keep their state. */
+  /** Sets the list of peers. Peers that were already in the list keep their state. */
   setPeers(peers: readonly NodeId[]): void {
     for (const id of [...this.#peers.keys()]) if (!peers.includes(id)) this.#peers.delete(id);
     for (const id of peers) {
@@ -79,7 +79,7 @@ export class PeerHealth {
     if (state !== undefined) state.probedAtMs ??= nowMs;
   }
 
-  /** Whether a peer has been silent since it was probed. */
+  /** Whether a probe to this peer is still unanswered. */
   isProbed(peer: NodeId): boolean {
     return this.#peers.get(peer)?.probedAtMs !== undefined;
   }
@@ -124,7 +124,10 @@ export class PeerHealth {
     return this.#silenceUntil(nowMs) - silentSinceMs < this.#peerDownAfterMs;
   }
 
-  /** The time up to which silence counts. If `tick` is overdue, this node may be stalling, so later silence proves nothing. */
+  /**
+   * The time up to which a peer's silence is measured. Normally `nowMs`, but earlier if `tick` is overdue, because this node itself may be
+   * stalled.
+   */
   #silenceUntil(nowMs: number): number {
     return this.#lastTickMs === undefined ? nowMs : Math.min(nowMs, this.#lastTickMs + 2 * this.#heartbeatMs);
   }
@@ -133,13 +136,13 @@ export class PeerHealth {
     return this.#peers.get(peer)?.incarnation;
   }
 
-  /** Milliseconds since a peer was last heard; `Infinity` for one that is down. */
+  /** Milliseconds since the last message from a peer; `Infinity` if the peer is down. */
   msWithout(peer: NodeId, nowMs: number): number {
     if (!this.#peers.has(peer)) return 0;
     return this.isUp(peer, nowMs) ? (this.silentMs(peer, nowMs) ?? 0) : Number.POSITIVE_INFINITY;
   }
 
-  /** Milliseconds since a peer was last heard; undefined when never. */
+  /** Milliseconds since the last message from a peer; undefined if none has been received. */
   silentMs(peer: NodeId, nowMs: number): number | undefined {
     const heard = this.#peers.get(peer)?.lastHeardMs;
     return heard === undefined ? undefined : nowMs - heard;

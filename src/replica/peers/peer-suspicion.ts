@@ -1,34 +1,37 @@
 /**
- * Ranks peers by responsiveness, for the order in which reads ask them. It never affects ownership or the targets of writes. It does no
- * I/O, and takes `nowMs` as an argument.
+ * Ranks peers by responsiveness, to decide the order in which reads query them. It never affects ownership or the targets of writes. It
+ * does no I/O, and takes `nowMs` as an argument.
  *
  * A peer becomes *suspect* after `strikesMax` consecutive strikes. A strike is a request that timed out, or that takes far longer than both
  * the other peers' latency and this peer's best latency. Strikes within `strikeSpacingMs` count as one, because a single pause hits all
- * requests in flight. Reads ask a suspect last, so it costs only a few slow requests. Heartbeats and probes continue, and two consecutive
- * fast replies clear the suspicion.
+ * requests in flight. Reads query a suspect last, so a slow peer delays only the first few requests. Heartbeats and probes continue, and
+ * two consecutive fast replies clear the suspicion.
  *
- * A node that has stalled suspects itself first (Lifeguard, Dadgar et al. 2017): a late timer reveals the stall, and requests that were in
- * flight then do not count against any peer. Latency is an exponentially weighted average over small replies to reads and heartbeats.
- * Writes are excluded, because fsync time does not show how fast a peer reads.
+ * A node does not blame its peers for its own stalls (Lifeguard, Dadgar et al. 2017). A late timer reveals a stall, and requests that were
+ * in flight during it do not count against any peer. Latency is an exponentially weighted average over small replies to reads and
+ * heartbeats. Writes are excluded, because fsync time does not show how fast a peer reads.
  */
 
 import type { NodeId } from '../../core/config.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { LatencyQuantile } from './latency-quantile.ts';
 
-/** When a request was sent, and now; both by the monotonic clock. */
+/** The time at which a request was sent, and the current time. Both are monotonic. */
 export interface RequestTimes {
   readonly sentAtMs: number;
   readonly nowMs: number;
 }
 
-/** 0 is asked first, 1 is clearly slower than the fastest peer, 2 is suspect and asked last. */
+/**
+ * A peer's position in the read order: 0 is normal and queried first, 1 is clearly slower than the fastest peer, and 2 is suspect and
+ * queried last.
+ */
 export type PeerRank = 0 | 1 | 2;
 
 interface PeerRecord {
-  /** Undefined until the first reply on this connection. */
+  /** The moving average of the reply latency; undefined until the first reply on this connection. */
   averageMs: number | undefined;
-  /** The fastest reply on this connection, which approximates the network round trip. */
+  /** The lowest latency seen on this connection, which approximates the network round-trip time. */
   quickestMs: number;
   strikes: number;
   lastStrikeMs: number;
@@ -41,7 +44,7 @@ interface PeerRecord {
 const strikesMax = 3;
 const strikeSpacingMs = 10;
 const fastAnswersToTrust = 2;
-/** The average follows an improvement faster than a slowdown. */
+/** The weight of a new sample in the moving average. Faster samples weigh more, so the average falls faster than it rises. */
 const averageWeight = { up: 0.2, down: 0.5 };
 /** How often ranks are computed from the averages. */
 const rankEveryMs = 10;
@@ -51,8 +54,8 @@ const rankEveryMs = 10;
  */
 const slowFactor = 4;
 /**
- * A peer counts as clearly slower if its average exceeds `slowerFactor` times the fastest average, plus `slowerByMs`. The margin keeps
- * ranks from following the noise of a busy machine.
+ * A peer counts as clearly slower if its average exceeds `slowerFactor` times the fastest average, plus `slowerByMs`. The margin prevents
+ * jitter on a busy machine from changing the ranks.
  */
 const slowerFactor = 3;
 const slowerByMs = 2;
@@ -60,12 +63,12 @@ const slowerByMs = 2;
 export class PeerSuspicion {
   readonly #peers = new Map<NodeId, PeerRecord>();
   readonly #onChange: (peer: NodeId, isSuspect: boolean) => void;
-  /** Latencies of peers that are not suspect. */
+  /** Estimates the 98th percentile latency of the peers that are not suspect. */
   readonly #quantile = new LatencyQuantile(replicaLimits.suspectAfterMsMin / 2);
   #stoodStillUntilMs = Number.NEGATIVE_INFINITY;
   #rankedAtMs = Number.NEGATIVE_INFINITY;
   #anyDemoted = false;
-  /** The quickest peer that is not suspect, its average, and the average of the second quickest. */
+  /** The fastest peer that is not suspect. The next two fields are its average latency and that of the second fastest peer. */
   #quickest: PeerRecord | undefined;
   #quickestMs = Number.POSITIVE_INFINITY;
   #secondMs = Number.POSITIVE_INFINITY;
@@ -78,7 +81,7 @@ export class PeerSuspicion {
     this.setPeers(options.peers);
   }
 
-  /** Forgets removed peers. The remaining peers keep their state. */
+  /** Sets the list of peers. Peers that were already in the list keep their state. */
   setPeers(peers: readonly NodeId[]): void {
     for (const id of [...this.#peers.keys()]) if (!peers.includes(id)) this.#peers.delete(id);
     for (const id of peers) if (!this.#peers.has(id)) this.#peers.set(id, newRecord());
@@ -92,7 +95,7 @@ export class PeerSuspicion {
     this.#rankAll(Number.NEGATIVE_INFINITY);
   }
 
-  /** A short reply to a read or a heartbeat arrived. */
+  /** Records the latency of a small reply to a read or a heartbeat. */
   answered(peer: NodeId, { sentAtMs, nowMs }: RequestTimes): void {
     const record = this.#peers.get(peer);
     if (record === undefined) return;
@@ -110,14 +113,14 @@ export class PeerSuspicion {
     if (nowMs - this.#rankedAtMs >= rankEveryMs) this.#rankAll(nowMs);
   }
 
-  /** A read still waits for this peer. */
+  /** Called while a read is still waiting for this peer. Counts a strike if the reply is already slow. */
   waitedFor(peer: NodeId, times: RequestTimes): void {
     const record = this.#peers.get(peer);
     if (record === undefined) return;
     if (times.nowMs - times.sentAtMs > this.#slowMs(record)) this.#strike(peer, record, times);
   }
 
-  /** A request of any kind has timed out. */
+  /** Counts a strike for a request that has timed out. */
   timedOut(peer: NodeId, times: RequestTimes): void {
     const record = this.#peers.get(peer);
     if (record !== undefined) this.#strike(peer, record, times);
@@ -135,7 +138,7 @@ export class PeerSuspicion {
     return this.#peers.get(peer)?.isSuspect === true;
   }
 
-  /** The peer's place in the order in which reads ask; this node itself and unknown nodes come first. */
+  /** The peer's position in the read order. This node and unknown nodes have rank 0. */
   rank(peer: NodeId): PeerRank {
     return this.#peers.get(peer)?.rank ?? 0;
   }
@@ -146,8 +149,8 @@ export class PeerSuspicion {
   }
 
   /**
-   * True if a read should ask this suspect in addition to the peers that it needs; once
-   * per `probeMs` at most.
+   * True if a read should probe this suspect peer, by querying it in addition to the replicas that the read needs. Returns true at most
+   * once per `probeMs`.
    */
   takeProbe(peer: NodeId, nowMs: number): boolean {
     const record = this.#peers.get(peer);
@@ -157,7 +160,7 @@ export class PeerSuspicion {
     return true;
   }
 
-  /** Average milliseconds of a short reply; undefined before the first. */
+  /** The peer's average latency for small replies, in milliseconds; undefined before its first reply. */
   latencyMs(peer: NodeId): number | undefined {
     return this.#peers.get(peer)?.averageMs;
   }
@@ -174,7 +177,7 @@ export class PeerSuspicion {
     return Math.max(replicaLimits.suspectAfterMsMin, slowFactor * quickestOtherMs, slowFactor * atItsBestMs);
   }
 
-  /** A sample is capped at the slow limit, so that a single pause demotes no peer. */
+  /** Adds a sample to the moving average. The sample is capped at `slowMs`, so that a single pause does not demote the peer. */
   #average(record: PeerRecord, latencyMs: number, slowMs: number): void {
     const isFirst = record.averageMs === undefined;
     const sampleMs = Math.min(latencyMs, slowMs);
@@ -197,7 +200,7 @@ export class PeerSuspicion {
     this.#onChange(peer, true);
   }
 
-  /** A request that was in flight while this node stalled says nothing about its peer. */
+  /** Whether a request was in flight while this node stalled. If so, its latency must not count against the peer. */
   #isExcused(sentAtMs: number): boolean {
     return sentAtMs <= this.#stoodStillUntilMs;
   }

@@ -1,10 +1,10 @@
 /**
- * RPCs to peers: sends requests, matches their replies, and fails the requests that get none.
+ * RPCs to peers: sends requests, matches their replies, and fails requests that get no reply.
  *
- * Every request has exactly one result per peer: the reply, `timeout`, or `unreachable` (not sent, or the connection closed). After the
- * last two, the peer may or may not have executed the request. A reply counts only if it comes from the incarnation that was asked.
- * Duplicate replies are ignored, and a late reply reaches only a caller that passed `onLateReply`. The failure detector is notified of
- * replies and timeouts.
+ * Every request has exactly one result per peer: the reply, `timeout`, or `unreachable` (not sent, or the connection closed). After
+ * `timeout` or `unreachable`, the peer may or may not have executed the request. A reply is accepted only from the peer incarnation to
+ * which the request was sent. Duplicate replies are ignored, and a late reply reaches only a caller that passed `onLateReply`. The failure
+ * detector is notified of replies and timeouts.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -23,7 +23,7 @@ import { tickOf } from './request-age.ts';
 
 export type CallResult = Reply | { readonly kind: 'timeout' } | { readonly kind: 'unreachable' };
 
-/** Called once for each peer that was asked. */
+/** Receives the result of a request. Called once for each target peer. */
 export type OnResult = (peer: NodeId, result: CallResult) => void;
 
 /** Called for a peer whose result was `timeout`, if its reply arrives within a second timeout period. */
@@ -37,8 +37,7 @@ interface Call {
   readonly sentAtMs: number;
   readonly timeoutMs: number;
   /**
-   * Peers that have not answered yet. A list: it nearly always has two entries, and a map would cost as much
-   * as the rest of the call.
+   * The peers that have not replied yet. An array is used because there are nearly always two, and a `Map` would double the cost of a call.
    */
   readonly waiting: AskedPeer[];
   cancelTimer: CancelTimer;
@@ -46,7 +45,7 @@ interface Call {
 
 interface AskedPeer {
   readonly id: NodeId;
-  /** The incarnation that was asked. */
+  /** The peer's incarnation when the request was sent. */
   readonly incarnation: number;
 }
 
@@ -65,7 +64,7 @@ export class RemoteCalls {
   readonly #peerIncarnation: (peer: NodeId) => number | undefined;
   readonly #suspicion: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'> | undefined;
   readonly #calls = new CallTable<Call>();
-  /** Oldest first, at most `replicaLimits.lateRepliesMax`. */
+  /** Timed-out calls that still accept late replies, oldest first. Holds at most `replicaLimits.lateRepliesMax`. */
   readonly #late = new Map<number, LateCall>();
   readonly #inFlight = new Map<NodeId, number>();
   readonly #onBehind: ((peer: NodeId) => void) | undefined;
@@ -79,9 +78,9 @@ export class RemoteCalls {
     readonly incarnation: number;
     readonly clockReading: () => HlcTime;
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
-    /** Is notified of replies and timeouts. */
+    /** The failure detector, which is notified of replies and timeouts. */
     readonly suspicion?: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'>;
-    /** Called when a peer refuses a request of this epoch because it is already in a later epoch. */
+    /** Called when a peer rejects a request because it is already in a later placement epoch. */
     readonly onBehind?: (peer: NodeId) => void;
   }) {
     this.#transport = options.transport;
@@ -98,19 +97,19 @@ export class RemoteCalls {
     return this.#isOver;
   }
 
-  /** True once a peer has refused a request because it serves a later epoch. */
+  /** True once a peer has rejected a request because it is in a later placement epoch. */
   get isBehind(): boolean {
     return this.#isBehind;
   }
 
-  /** Requests without a reply yet, over all peers. */
+  /** The total number of outstanding requests to all peers. */
   get inFlight(): number {
     let count = 0;
     for (const ofPeer of this.#inFlight.values()) count += ofPeer;
     return count;
   }
 
-  /** Sends one request to several peers; the frame is encoded once. Results may come before this returns. */
+  /** Sends one request to several peers, encoding it only once. `onResult` may be called before this method returns. */
   ask(
     peers: readonly NodeId[],
     request: Request & Traced,
@@ -156,7 +155,7 @@ export class RemoteCalls {
     if (unreachable !== undefined) for (const peer of unreachable) onResult(peer, { kind: 'unreachable' });
   }
 
-  /** Runs `work`, then flushes its peer messages immediately. */
+  /** Runs `work`, then immediately flushes the messages that it sent to peers. */
   flushAfter(work: () => void): void {
     this.#transport.flushAfter(work);
   }
@@ -251,8 +250,8 @@ export class RemoteCalls {
 }
 
 /**
- * Asks one peer. When `signal` aborts, the result is `unreachable` at once, so a node that stops does not
- * wait for a silent peer.
+ * Sends a request to one peer. Resolves to `unreachable` as soon as `signal` aborts, so that shutdown does not wait for an unresponsive
+ * peer.
  */
 export function askUntilAborted(
   calls: Pick<RemoteCalls, 'ask'>,
@@ -284,7 +283,7 @@ function takeOut(waiting: AskedPeer[], peer: NodeId): boolean {
 }
 
 function noTimer(): void {
-  // No timer was started.
+  // A no-op `CancelTimer` for calls without a timer.
 }
 
 /**
@@ -295,7 +294,7 @@ function isForeground(kind: Request['kind']): boolean {
   return kind === 'put' || kind === 'claim' || isShortRead(kind);
 }
 
-/** True if the time until this reply shows how quickly a peer answers reads. */
+/** True if this reply's latency is a valid sample of the peer's read latency: it is a small reply to a read or a heartbeat. */
 function tellsLatency(kind: Request['kind'], reply: Reply): boolean {
   if (reply.kind !== 'got' && reply.kind !== 'got-mixed') return isShortRead(kind);
   return reply.records.every(

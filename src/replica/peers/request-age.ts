@@ -6,13 +6,13 @@
  * queue, in the network, or in this process while it stalled (one-way delay variation, as in LEDBAT, RFC 6817). So a node can recognise a
  * request whose sender has already timed out.
  *
- * The smallest difference is taken over this minute and the previous one, which tolerates clock drift. Ages up to 524 s can be measured; an
- * older message looks recent, and is served as usual.
+ * The baseline covers only the current and the previous one-minute window, so that it adapts to clock drift. Ages up to 524 s can be
+ * measured. Beyond that the tick count wraps around, so the message looks recent and is served as usual.
  */
 
-/** Messages carry monotonic time as a 16-bit number of such ticks. */
+/** The length of a tick. Messages carry monotonic time as a 16-bit tick count. */
 export const tickMs = 16;
-/** An age may be wrong by this much, since two times were rounded. */
+/** The maximum error of a measured age. The send time and the receive time are each rounded to a tick. */
 export const ageErrorMs = 2 * tickMs;
 const tickMask = 0xffff;
 const windowMs = 60_000;
@@ -23,9 +23,12 @@ export function tickOf(monotonicMs: number): number {
 }
 
 interface Way {
-  /** The sender's incarnation. The next incarnation has a different monotonic clock. */
+  /** The sender's incarnation. A restart resets its monotonic clock, which invalidates the baseline. */
   readonly incarnation: number;
-  /** The smallest difference in ticks, in this window and in the one before. */
+  /**
+   * The smallest difference between receive and send time in the current window (`least`) and the previous window (`leastBefore`), in
+   * ticks.
+   */
   least: number;
   leastBefore: number;
   windowEndsMs: number;
@@ -58,7 +61,7 @@ export class RequestAge {
   }
 }
 
-/** How much one difference exceeds another; negative when it is smaller. Both wrap around. */
+/** Subtracts two 16-bit tick counts, allowing for wraparound. The result is signed. */
 function beyond(difference: number, other: number): number {
   return ((difference - other) << 16) >> 16;
 }

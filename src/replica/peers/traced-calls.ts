@@ -4,10 +4,10 @@ import type { Span } from '../../ports/tracing.ts';
 import type { PeerCalls } from './batched-calls.ts';
 import type { CallResult } from './remote-calls.ts';
 
-/** Wraps calls, so that each peer that is asked gets a span. */
+/** Wraps `calls` so that each RPC to a peer is recorded as a child span of `request`. */
 export function tracedCalls(calls: PeerCalls, request: Span): PeerCalls {
   const ask: PeerCalls['ask'] = (peers, question, timeoutMs, onResult, onLateReply) => {
-    // Each peer gets a span of its own, so each needs a message of its own.
+    // Send a separate message to each peer, because each message carries the id of its own span.
     for (const peer of peers) {
       const span = request.ask(`${question.kind} ${peer}`, { 'mini_dynamo.peer': peer });
       const traced = { ...question, traceparent: span.traceparent };

@@ -1,18 +1,18 @@
 /**
- * The pub/sub channels for which a node may have subscribers, as a Bloom filter with one hash function. A pattern may match any channel, so
- * it sets all bits.
+ * A summary of the pub/sub channels for which a node may have subscribers, as a Bloom filter with one hash function. A pattern subscription
+ * may match any channel, so it counts as setting all bits.
  */
 
 import { tokenOf } from '../../core/ring/token.ts';
 
 const bits = 1_024;
 
-/** The bit of a channel, sharded or not. */
+/** The index of a channel's bit in the filter. Sharded and ordinary channels use the same filter. */
 export function bitOf(channel: Uint8Array): number {
   return tokenOf(channel).low % bits;
 }
 
-/** A filter of unexpected length, such as `allChannels`, matches every channel. */
+/** Whether `bit` is set. A filter with a non-standard length, such as `allChannels`, matches every channel. */
 export function hasBit(filter: Uint8Array, bit: number): boolean {
   return filter.length !== bits / 8 || ((filter[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
 }

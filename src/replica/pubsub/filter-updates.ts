@@ -1,15 +1,18 @@
 /**
  * Keeps a publishing peer's copy of this node's pub/sub channel filter up to date, for the duration of one connection.
  *
- * A peer without a filter sends all its messages. It gets a filter when it sends a message that the current filter excludes. From then on,
- * a subscription that the peer's filter excludes is confirmed only after the peer has acknowledged a new filter.
+ * Initially the peer has no copy, and forwards every published message. This node sends it the filter after the first unwanted message.
+ * From then on, if a client subscribes to a channel that the peer's copy excludes, the subscription is confirmed only after the peer has
+ * acknowledged an updated filter.
  */
 
 import { hasBit } from './channel-filter.ts';
 
 export interface FilterUpdatesOptions {
   readonly filter: () => Uint8Array;
-  /** Resolves to whether the peer has acknowledged the filter. A failure takes some time. */
+  /**
+   * Sends the filter, and resolves to whether the peer acknowledged it. Must not fail immediately, because it is retried without a delay.
+   */
   readonly send: (filter: Uint8Array) => Promise<boolean>;
 }
 
@@ -17,7 +20,7 @@ export class FilterUpdates {
   readonly #options: FilterUpdatesOptions;
   /** The filter that was sent last; undefined while the peer has none. */
   #sent: Uint8Array | undefined;
-  /** The callbacks of subscriptions that wait for the next filter; undefined while nothing is being sent. */
+  /** The callbacks of subscriptions that are waiting for the peer to acknowledge a filter; undefined while no filter is being sent. */
   #waiting: (() => void)[] | undefined;
   #isOver = false;
 
@@ -31,7 +34,7 @@ export class FilterUpdates {
       void this.#sendAll([]);
   }
 
-  /** Resolves once the peer's filter includes this bit, or all bits. Undefined if it already does. */
+  /** Resolves once the peer's copy of the filter includes `bit` (every bit, for `'all'`). Returns undefined if no wait is needed. */
   include(bit: number | 'all'): Promise<void> | undefined {
     const sent = this.#sent;
     if (sent === undefined || this.#isOver) return undefined;
@@ -47,7 +50,10 @@ export class FilterUpdates {
     this.#isOver = true;
   }
 
-  /** One filter is in flight at a time. Subscriptions that come meanwhile share the next one. */
+  /**
+   * Sends filters until all waiting subscriptions are acknowledged. Only one filter is in flight at a time, and subscriptions that arrive
+   * in the meantime are batched into the next.
+   */
   async #sendAll(first: (() => void)[]): Promise<void> {
     const waiting = (this.#waiting = first);
     let isAcknowledged: boolean;
