@@ -1,6 +1,6 @@
 /**
- * Advisory leases on contended records, which prevent duelling proposers. The first live replica of a record grants its lease
- * (peers/lease-keeper.ts). Leases are only an optimization: a round is also safe without one.
+ * Advisory leases on contended records, which prevent duelling Paxos proposers. A record's lease is granted by its first live replica, the
+ * "keeper" (peers/lease-keeper.ts). Leases are only an optimisation: a Paxos round is safe without a lease.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -13,13 +13,13 @@ import type { LeaseGiven } from '../peers/lease-keeper.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
-/** For each lease that this node holds, by record name, the function that releases it. */
+/** The leases that this node holds: maps a record name to the function that releases its lease. */
 export type Leases = Map<string, () => void>;
 
 export class KeyLeases {
   readonly #nodeContext: () => NodeContext;
   readonly #holdersOf: (token: Token) => Holders;
-  /** Until when each record counts as contended, in monotonic time and ascending order. */
+  /** Maps a record name to the monotonic time until which the record is considered contended. Entries are in ascending order of time. */
   readonly #contended = new Map<string, number>();
 
   constructor(nodeContext: () => NodeContext, holdersOf: (token: Token) => Holders) {
@@ -44,8 +44,8 @@ export class KeyLeases {
   };
 
   /**
-   * Acquires or extends the lease on each contended record. The records are sorted by name, which prevents deadlocks between nodes.
-   * `onKept` is called each time another node extends its lease.
+   * Acquires or extends the lease on each contended record. `records` must be sorted by name, to prevent deadlocks between nodes. `onKept`
+   * is called whenever this node has to keep waiting because another node has extended its lease.
    */
   async take(records: readonly NamedKey[], leases: Leases, onKept: () => void): Promise<void> {
     for (const key of records.filter(this.isContended)) {
@@ -77,13 +77,16 @@ async function ask(
   const result = await unlessSilent(nodeContext, keeper, asked);
   if (result.kind === 'turn') return result.isWanted ? 'after others' : 'at once';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'none';
-  // Skip this lease keeper (the replica that grants the lease) until it has either been marked down or replied again. RPCs that were
-  // cancelled by a change of members or settings say nothing about the keeper.
+  // The keeper did not grant the lease. Skip it for `peerDownAfterMs`, by which time it has either recovered or been marked down. The
+  // keeper is not skipped if the RPC was cancelled by a membership or settings change.
   if (!calls.isOver) leases.silentPeers.set(keeper, clock.monotonicNow() + config.timing.peerDownAfterMs);
   return 'at once';
 }
 
-/** Waits for the reply as long as any traffic comes from the keeper: the reply is delayed while another node holds the lease. */
+/**
+ * Waits for the keeper's reply, which is delayed while another node holds the lease. Times out once the keeper has sent no traffic at all
+ * for `keyLeaseMsMax`.
+ */
 async function unlessSilent(
   { silentMs, clock }: NodeContext,
   keeper: NodeId,

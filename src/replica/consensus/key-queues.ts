@@ -1,11 +1,11 @@
 /**
  * Per-key queues of the updates that this node coordinates. An update waits in the queue of each of its records. The queues are only an
- * optimization, since concurrent rounds of one node would refuse each other. Safety comes from Paxos alone.
+ * optimisation: they keep this node's Paxos rounds from preempting each other. Safety comes from Paxos alone.
  *
- * - At the end of a tick, an update starts if it is at the head of all its queues and none of them is locked. Updates with a common record
- *   form one batch (`Batch`), which shares a round.
+ * - At the end of an event loop iteration, an update starts if it is at the head of all its queues and none of them is locked. Updates that
+ *   have a record in common form a `Batch` and share a round.
  * - A record whose replicas are down must not block other records. So a batch of several records unlocks its queues after a short time, and
- *   an update that waits for a slow batch lets later updates pass in its other queues.
+ *   an update that is waiting for a slow batch in one queue can be overtaken in its other queues.
  */
 
 import { RenewedMap } from '../../core/renewed-map.ts';
@@ -28,13 +28,13 @@ export class KeyQueues<Change extends QueuedUpdate> {
   readonly #begin: (batch: Batch<Change>) => void;
   /** The queues that are locked or not empty, by record name. */
   readonly #queues = new RenewedMap<string, Queue<Change>>();
-  /** Queues in which an update may be able to start. */
+  /** The queues to check at the end of this event loop iteration, because an update in them may be able to start. */
   #due: Queue<Change>[] = [];
-  /** Unlocked queues whose first update waits for another record. */
+  /** Unlocked queues whose first update cannot start because it is waiting in another record's queue. */
   readonly #blocked = new Set<Queue<Change>>();
   readonly #ofBatches: LockedQueues<Change>;
 
-  /** `begin` must eventually call `end` on its batch. */
+  /** `begin` is called to run each batch, and must eventually call the batch's `end`. */
   constructor(clock: Clock, begin: (batch: Batch<Change>) => void) {
     this.#clock = clock;
     this.#begin = begin;
@@ -74,7 +74,7 @@ export class KeyQueues<Change extends QueuedUpdate> {
     this.#due = [];
     const nowMs = this.#clock.monotonicNow();
     const batches: Batch<Change>[] = [];
-    // `due` grows during the loop: starting an update also advances its other queues.
+    // `due` grows during the loop, because starting an update may unblock the next update in each of its other queues.
     for (const queue of due) {
       for (
         let change = this.#firstOf(queue, nowMs);
@@ -95,7 +95,10 @@ export class KeyQueues<Change extends QueuedUpdate> {
     return records.length === 1 ? [known] : records.flatMap(({ name }) => this.#queues.get(name) ?? []);
   }
 
-  /** The next update of a queue; undefined while a running batch has locked the queue. */
+  /**
+   * Returns the next update to start from a queue, skipping updates that wait for a slow batch in another queue. Returns undefined if a
+   * running batch has locked the queue.
+   */
   #firstOf(queue: Queue<Change>, nowMs: number): Change | undefined {
     if (queue.batch?.hasBegun === true) return undefined;
     while (queue.waiting[0]?.isSettled === true) queue.waiting.shift();
@@ -107,14 +110,20 @@ export class KeyQueues<Change extends QueuedUpdate> {
     return undefined;
   }
 
-  /** Adds an update to the batch of its queues, which may merge several batches. False if the update doesn't fit. */
+  /**
+   * Adds an update to the batch that is forming on its queues, creating or merging batches as needed. Returns false if the update does not
+   * fit.
+   */
   #take(change: Change, queues: readonly Queue<Change>[], batches: Batch<Change>[]): boolean {
     let batch = queues.find((queue) => queue.batch !== undefined)?.batch;
     if (batch === undefined) batches.push((batch = new Batch(this.#ofBatches)));
     return batch.take(change, queues);
   }
 
-  /** Drops an empty queue. Checks a blocked queue again once the batch that it waits for counts as slow. */
+  /**
+   * Handles a queue in which no update could start. An empty queue is deleted. Any other queue is checked again after `keyLeaseMsMax`, when
+   * the batch that blocks it may be considered slow.
+   */
   #leaveFree(queue: Queue<Change>): void {
     if (queue.waiting.length === 0) return this.#lookAt(queue);
     if (this.#blocked.size === 0) {
@@ -133,12 +142,12 @@ interface LockedQueues<Change extends QueuedUpdate> {
   readonly onFree: (queue: Queue<Change>) => void;
 }
 
-/** A batch: updates that share rounds, and the queues that they lock meanwhile. */
+/** A set of updates that share Paxos rounds. The batch locks their queues while it runs. */
 export class Batch<Change extends QueuedUpdate> {
   readonly #all: LockedQueues<Change>;
   #changes: Change[] = [];
   #queues: Queue<Change>[] = [];
-  /** In monotonic time. */
+  /** When the batch started, in monotonic time. */
   #beganAtMs: number | undefined;
   #cancelTimer: CancelTimer | undefined;
 
@@ -164,7 +173,10 @@ export class Batch<Change extends QueuedUpdate> {
     return nowMs - (this.#beganAtMs ?? nowMs) >= replicaLimits.keyLeaseMsMax;
   }
 
-  /** Dequeues an update into this batch, and merges in the other batches of its queues. False if the result would not fit a round. */
+  /**
+   * Moves an update from its queues into this batch, and merges in any other batches that have locked those queues. Returns false if the
+   * merged batch could not run as one round.
+   */
   take(change: Change, queues: readonly Queue<Change>[]): boolean {
     const others: Batch<Change>[] = [];
     let changes = this.#changes.length + 1;
@@ -201,7 +213,7 @@ export class Batch<Change extends QueuedUpdate> {
     this.#queues.push(queue);
   }
 
-  /** False if this batch was merged into another. */
+  /** Marks the batch as started. Returns false if it is empty because it was merged into another batch. */
   begin(nowMs: number): boolean {
     if (this.#changes.length === 0) return false;
     this.#beganAtMs = nowMs;
@@ -209,7 +221,9 @@ export class Batch<Change extends QueuedUpdate> {
     return true;
   }
 
-  /** Adds updates that were queued meanwhile, if they need no other records and no prepare phase of their own. */
+  /**
+   * Adds queued updates to the running batch, unless they need other records or their own prepare phase. Returns true if any were added.
+   */
   addQueued(): boolean {
     const before = this.pending.length;
     const held = new Map(this.#queues.map((queue) => [queue.name, queue]));
@@ -221,7 +235,7 @@ export class Batch<Change extends QueuedUpdate> {
     return this.#changes.length > before;
   }
 
-  /** Extends the timeouts of the queued updates, because a round has succeeded. */
+  /** Called when a round has succeeded. Extends the timeouts of the queued updates. */
   onDone(): void {
     for (const { waiting } of this.#queues) {
       if (waiting.length === 0) continue;
@@ -230,7 +244,10 @@ export class Batch<Change extends QueuedUpdate> {
     }
   }
 
-  /** Extends all timeouts while a slow change function runs, here or on another node. The batch keeps its queues locked. */
+  /**
+   * Called while a slow update function is running, on this node or another. Extends the timeouts of the batched and queued updates, and
+   * postpones unlocking the queues.
+   */
   onLong(): void {
     const nowMs = this.#all.clock.monotonicNow();
     for (const change of this.#changes) change.renew(nowMs, 'own');

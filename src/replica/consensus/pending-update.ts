@@ -1,7 +1,7 @@
 /**
- * The state of one atomic update across its Paxos rounds, until its client has an outcome.
+ * The state of one atomic update across its Paxos rounds, until its outcome is reported to the caller.
  *
- * The update fails after its timeout. The timeout restarts whenever the updates queued ahead of it make progress.
+ * The update fails when its timeout expires. The timeout restarts whenever the updates queued ahead of it make progress.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -19,7 +19,7 @@ import type { Refusal } from '../requests/version-check.ts';
 
 export type Outcome = ChangeOutcome<unknown>;
 
-/** The key of a record. `source` is a private copy of the key, and `name` is its text. */
+/** The key of a record. `source` is a private copy of the key's bytes, and `name` is the key as a string. */
 export interface NamedKey extends TokenKey {
   readonly name: string;
 }
@@ -27,31 +27,38 @@ export interface NamedKey extends TokenKey {
 /**
  * Why an update runs.
  *
- * - `request`: a client asked for it.
- * - `plain write`: the replicas refused a plain write (W6). It counts as done if a later plain write has overwritten it.
+ * - `request`: a client requested the update.
+ * - `plain write`: it completes a blind write that the replicas refused (rule W6 in docs/internals/consensus.md). The update also succeeds
+ *   if a later blind write has superseded that write.
  * - `ledger`: it adds or removes an entry of a ledger (a key that stores transaction records).
  * - `resolve intent`: it resolves a transaction's intent.
- * - `settling`: it clears promises that other proposers abandoned, or incorporates a plain write that arrived late.
+ * - `settling`: it clears Paxos promises that other proposers abandoned, or applies a blind write that arrived late.
  */
 export type Purpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 'settling';
 
 export interface WantedUpdate {
-  /** Its keys are record keys: a key group appears as the key of its record. */
+  /** The update to run. Its keys identify stored records, so a key in a key group is replaced by the key of the group's record. */
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
   readonly timeoutMs: number;
-  /** A plain write from a hint, which the round incorporates unless it is superseded. Only for `settling`. */
+  /**
+   * A blind write that arrived late through hinted handoff. The round applies it unless it is superseded. Used only if `purpose` is
+   * `settling`.
+   */
   readonly late?: StoredRecord | undefined;
-  /** Called once. `written` is the chosen version, if the update is done and its round had a single record. */
+  /** Called exactly once. `written` is the version that Paxos chose; it is passed only if the update succeeded in a single-record round. */
   readonly onOutcome: (outcome: Outcome, written?: StoredRecord) => void;
 }
 
-/** A proposal for one record that no accept quorum has confirmed. It may still be chosen, and then `outcome` applies. */
+/**
+ * A proposal for one record that has not been confirmed by an accept quorum. If it turns out to be chosen, the update's result is
+ * `outcome`.
+ */
 export interface Attempt {
   readonly key: NamedKey;
   readonly dot: Dot;
   readonly outcome: Outcome;
-  /** All replicas refused the proposal. */
+  /** True if all replicas refused the proposal. */
   isRefused: boolean;
 }
 
@@ -59,9 +66,12 @@ export interface PendingGround {
   readonly clock: Clock;
   /** Lists the replicas of a key for an error message, such as `n1, n2, n3; down: n2`. */
   readonly ownersOf: (key: TokenKey) => string;
-  /** The replicas of a key that are down, or have been silent for this long. Calling it also probes the quiet replicas. */
+  /**
+   * Returns the replicas of a key that are down or have been silent for at least `forMs`. As a side effect, probes replicas that have not
+   * been heard from recently.
+   */
   readonly silentOwners: (key: TokenKey, forMs: number) => readonly NodeId[];
-  /** Counts an update that has timed out in the queue of a key. */
+  /** Called when an update times out in a key's queue, to increment a metric. */
   readonly onQueueTimeout?: () => void;
 }
 
@@ -72,27 +82,30 @@ export class PendingUpdate {
   readonly purpose: Purpose;
   /** The distinct records that the update is known to need, sorted by name. */
   records: readonly NamedKey[];
-  /** Additional records that `decide` has asked for. They are kept across its runs, since a resumed change function asks only once. */
+  /**
+   * Keys that `decide` has accessed but that are not in `records` yet. The list is kept across calls to `decide`, because an update
+   * function that is paused and resumed does not access those keys again.
+   */
   wanted: Uint8Array[] = [];
   attempts: Attempt[] = [];
-  /** The versions that the update wrote in a transaction whose commit is still unconfirmed. */
+  /** The ids of the versions that the update wrote in a transaction whose commit is still unconfirmed. */
   committing: readonly Dot[] = none;
-  /** Whether the update needs a prepared round, for example to look for an earlier attempt. */
+  /** Whether the next round must run the prepare phase, for example to find out whether an earlier attempt was accepted. */
   needsPrepare: boolean;
-  /** Whether its rounds must not include any other record. */
+  /** Whether the update must not be batched with updates of other records. */
   isSolitary: boolean;
-  /** The number of its rounds that have failed. */
+  /** The number of failed rounds for this update. */
   failures = 0;
   isSettled = false;
 
   readonly #wanted: WantedUpdate;
   readonly #ground: PendingGround;
   #byName: ReadonlyMap<string, NamedKey> | undefined;
-  /** In monotonic time. */
+  /** When the update was created, in monotonic time. */
   readonly #beganAtMs: number;
   #deadlineMs: number;
   #hasWaitedForAnswer = false;
-  /** Whether the queue ahead of the update was still making progress when its wait timed out. */
+  /** True if the update has reached the limit on queueing time, so that its timeout is no longer extended. */
   #hasWaitedTooLong = false;
   #cancelTimer: CancelTimer;
 
@@ -111,7 +124,7 @@ export class PendingUpdate {
     this.#cancelTimer = ground.clock.startTimer(timeoutMs / 2, () => this.#onHalfTime());
   }
 
-  /** The attempts that earlier requests made for this update. */
+  /** If the request is a retry, the version ids of the earlier attempts. */
   get retryOf(): readonly Dot[] {
     return this.request.retryOf ?? none;
   }
@@ -131,7 +144,7 @@ export class PendingUpdate {
     this.wanted = [];
   }
 
-  /** Looks up one of the update's records. Any other key is added to `wanted`. */
+  /** Returns the entry of `records` for a key. If there is none, adds the key to `wanted` and returns undefined. */
   recordOf(key: Uint8Array): NamedKey | undefined {
     const first = this.records[0];
     if (first !== undefined && equalBytes(first.source, key)) return first;
@@ -151,7 +164,9 @@ export class PendingUpdate {
     this.settle(this.outcomeWithout(refusal));
   }
 
-  /** The outcome of a failed update: `refused` if nothing was sent, otherwise `unknown`, since an attempt may still be chosen. */
+  /**
+   * Returns the outcome of a failed update: `refused` if no proposal was sent, otherwise `unknown`, since the proposal may still be chosen.
+   */
   outcomeWithout({ code, message }: Refusal, silence?: Silence): Outcome {
     const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.committing];
     const cause = { code, ...(silence && { silence }) };
@@ -160,7 +175,7 @@ export class PendingUpdate {
     return {
       kind: 'unknown',
       ...cause,
-      message: `${message}; the change may have taken effect, or may yet`,
+      message: `${message}; the change may have taken effect, or may still take effect`,
       attempts,
     };
   }
@@ -170,8 +185,11 @@ export class PendingUpdate {
   }
 
   /**
-   * Restarts the timeout. The update waits at most `keyQueueWaitMsMax` behind fast updates, and `queueWaitMsMax` behind a slow one.
-   * A slow change function in its own batch has no limit.
+   * Restarts the timeout. `behind` is what the update is waiting for, which limits its total wait:
+   *
+   * - `short`: fast updates ahead in the queue. The limit is `keyQueueWaitMsMax`.
+   * - `long`: a slow update ahead in the queue. The limit is `queueWaitMsMax`.
+   * - `own`: a slow update function in the same batch. There is no limit.
    */
   renew(nowMs: number, behind: 'short' | 'long' | 'own'): void {
     const { timeoutMs } = this.#wanted;
@@ -185,7 +203,7 @@ export class PendingUpdate {
     this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + timeoutMs);
   }
 
-  /** Probes the quiet replicas, so that the timeout error can name those that are silent. */
+  /** Runs halfway through the timeout. Probes the replicas, so that a timeout error can name the unresponsive nodes. */
   #onHalfTime(): void {
     const { clock, silentOwners } = this.#ground;
     for (const key of this.records) silentOwners(key, 0);
@@ -203,7 +221,8 @@ export class PendingUpdate {
       this.attempts.length + this.committing.length > 0
     ) {
       this.#hasWaitedForAnswer = true;
-      // A fast-path accept may have used the whole timeout, so allow time for a prepared round to look for it.
+      // A fast-path accept (sent without a prepare phase) may have used up the whole timeout. Allow extra time for a full round to find out
+      // whether that proposal was accepted.
       const lookMs = this.needsPrepare ? 0 : this.#wanted.timeoutMs / 2;
       this.#deadlineMs = nowMs + lookMs + (this.request.graceMs ?? 0);
     }

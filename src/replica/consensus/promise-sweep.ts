@@ -1,15 +1,15 @@
 /**
- * A background task that clears promises whose proposer has crashed or given up. A replica with such a promise refuses lower ballots until
- * it gets a later version, so repair can't update it either (A4).
+ * A background task that clears Paxos promises whose proposer has crashed or given up. A replica with such a promise refuses lower ballots
+ * until it receives a later version, so even repair can't update the key (rule A4 in docs/internals/consensus.md).
  *
- * The first live replica clears the promise by a Paxos round that rewrites the key's value unchanged. The other replicas wait longer, and
- * act only in case the first replica does not know of the promise.
+ * The first live replica clears the promise by running a Paxos round that rewrites the key's value unchanged. The other replicas do the
+ * same after a longer delay, in case the first replica does not have the promise.
  *
- * A promise is simply removed if this node is not a replica of the key, if the key keeps siblings, or if its consensus does not run in this
- * region.
+ * A promise is deleted without a round if this node is not a replica of the key, if the key stores concurrent versions as siblings, or if
+ * another region runs consensus for the key.
  *
- * When keys move to another home region (the region that runs their consensus), their replicas clear the promises immediately, and each
- * reports when it has none left.
+ * When keys move to another home region (the region that runs their consensus), their replicas clear the promises immediately. Each replica
+ * reports when it has no promises left for those keys.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -72,7 +72,8 @@ export class PromiseSweep {
     await Promise.all(due.map((promise) => agreement.settle(promise, requestTimeoutMs, signal)));
     if (homes?.mustClearPromises !== true) return requestTimeoutMs;
     const isWhole = found.length < replicaLimits.promisesPerSweep;
-    // With a sloppy quorum, a write may exist only on one replica and in a hint. So all hints must have been delivered.
+    // With a sloppy quorum, a write may exist only on one replica and in a hint. So before keys are handed over to another region, all
+    // hints must have been delivered.
     const mayHaveAll =
       !homes.isGivingKeys || config.quorumMode === 'strict' || this.#store.hints().length === 0;
     if (isWhole && mayHaveAll && !promises.some((promise) => homes.of(promise).kind === 'moving'))
@@ -80,7 +81,10 @@ export class PromiseSweep {
     return heartbeatMs;
   }
 
-  /** The first live replica waits two request timeouts, and each further replica two more. */
+  /**
+   * Whether this node has waited long enough to clear the promise. The first live replica waits for two request timeouts, the second for
+   * four, and so on.
+   */
   #isDue(promise: StoredRecord, knownMs: number): boolean {
     const { placement, isUp, config, homes } = this.#nodeContext;
     const owners = placement.owners(partitionOf(promise.token, placement.partitions)).filter(isUp);
@@ -91,7 +95,7 @@ export class PromiseSweep {
   }
 }
 
-/** Two keys may have promises with the same ballot, so the name includes the token. */
+/** Returns a unique name for a promise. It includes the key's token, because promises for two keys may have the same ballot. */
 function promiseName({ token, version }: StoredRecord): string {
   return `${textOfToken(token)} ${formatDot(version.dot)}`;
 }

@@ -1,4 +1,4 @@
-/** The quorum sizes of consensus (see the table in docs/internals/consensus.md), and how long a proposer waits for replies. */
+/** The Paxos quorum sizes (see the table in docs/internals/consensus.md), and how long a proposer waits for replies. */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -6,9 +6,12 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { RequestOptions } from '../requests/request-outcomes.ts';
 
 export interface QuorumSizes {
-  /** The prepare quorum. It intersects every plain-write quorum, every other prepare quorum and every accept quorum. */
+  /**
+   * The size of a prepare quorum. A prepare quorum intersects every blind-write quorum (W), every accept quorum and every other prepare
+   * quorum.
+   */
   readonly toPrepare: number;
-  /** The accept quorum. It also intersects every read quorum. */
+  /** The size of an accept quorum. An accept quorum intersects every prepare quorum and every read quorum (R). */
   readonly toAccept: number;
 }
 
@@ -16,7 +19,10 @@ export function quorumSizes({ n, r, w }: NodeConfig['quorum']): QuorumSizes {
   return { toPrepare: Math.max(majorityOf(n), n - w + 1), toAccept: Math.max(majorityOf(n), w, n - r + 1) };
 }
 
-/** A set of this many replicas intersects every prepare quorum, so no round can miss a plain write that they have stored. */
+/**
+ * The number of replicas that must store a blind write so that no Paxos round can miss it. Any set of this size intersects every prepare
+ * quorum.
+ */
 export function plainWriteQuorum(quorum: NodeConfig['quorum']): number {
   return quorum.n - quorumSizes(quorum).toPrepare + 1;
 }
@@ -25,7 +31,10 @@ function majorityOf(owners: number): number {
   return Math.floor(owners / 2) + 1;
 }
 
-/** Read options for keys under consensus: a strict majority, which includes the latest chosen version. A hint may be older. */
+/**
+ * Returns the read options for keys that are written through Paxos. The read needs a majority of the replicas, so that it sees the latest
+ * chosen version. The quorum is strict, not sloppy, because a hint may hold an older version.
+ */
 export function agreedRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quorum' | 'members'>): {
   readonly copies: number;
   readonly options: Pick<RequestOptions, 'r' | 'quorumMode' | 'ofRecord'>;
@@ -41,16 +50,25 @@ export function agreedRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quor
   };
 }
 
-/** The result of an accept. `chosen`: an accept quorum holds it. `refused`: all replicas refused it. `missed`: no quorum, but some replicas may hold it. */
+/**
+ * The result of an accept phase.
+ *
+ * - `chosen`: an accept quorum stored the proposal.
+ * - `refused`: all replicas refused the proposal.
+ * - `missed`: there was no quorum, but some replicas may have stored the proposal.
+ */
 export type AcceptResult = 'chosen' | 'refused' | 'missed';
 
 /**
- * How long to wait for the other replicas after a refusal. The key is contended, and silent replicas may be stalled. The next round finds
- * out whether this round's version was accepted.
+ * How long to wait for the remaining replicas after one replica has refused. The wait is short because the key is contended and those
+ * replicas may be stalled. The next round finds out whether this round's proposal was accepted.
  */
 const graceMs = replicaLimits.keyLeaseMsMax;
 
-/** How long to wait for these replicas after another has refused. Time for which they have already been silent is deducted. */
+/**
+ * Returns how long to wait for the `awaited` replicas after another replica has refused: `graceMs`, minus the time for which they have all
+ * been silent already.
+ */
 export function graceAfterRefusal(
   { silentMs }: Pick<NodeContext, 'silentMs'>,
   awaited: Iterable<NodeId>,

@@ -2,9 +2,10 @@
  * Adopts the stability floors (tombstone GC watermarks) that other nodes report. A floor is valid for all replicas of its partition,
  * including this node, since all of them were in sync up to that timestamp.
  *
- * A node that may have lost writes in a partition (it does not "vouch" for it) still accepts versions from below the floor, so that it can
- * be repaired. Before it vouches again, it drops its "strays": versions below the floor that another replica lacks. Such a key was deleted,
- * and its tombstone purged, while this disk was offline. Versions above the floor are left to anti-entropy.
+ * A node that may have lost acknowledged writes in a partition is not authoritative for it. Such a node still accepts versions older than
+ * the floor, so that it can be repaired. Before it becomes authoritative again, it drops its "strays": versions older than the floor that
+ * an authoritative replica does not have. A stray belongs to a key that was deleted, and whose tombstone was purged, while this node's disk
+ * was offline. Versions newer than the floor are left to anti-entropy.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -17,7 +18,7 @@ import { compareTokens, type Token, type TokenRange } from '../../core/ring/toke
 import { equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
 import type { OwnerExchange } from '../repair/owner-exchange.ts';
 
-/** Resolves once the floors are raised. If they can't be saved, the next anti-entropy comparison tries again. */
+/** Raises the local floors to `floors`. If they can't be saved, the error is logged, and the next anti-entropy comparison tries again. */
 export async function adoptFloors(
   parts: { readonly store: Store; readonly observer: Observer },
   floors: readonly PartitionFloor[],
@@ -35,15 +36,15 @@ export async function adoptFloors(
     observer.log(
       'warn',
       'floor.raise-failed',
-      `stability floors could not be raised: ${errorMessageOf(error)}`,
+      `failed to raise the stability floors (tombstone GC watermarks): ${errorMessageOf(error)}`,
     );
     return { dropped: 0, droppedBytes: 0 };
   }
 }
 
 /**
- * Drops the versions below the floor that another replica lacks. That replica must vouch for the partition. Returns the number of dropped
- * versions, and throws the errors of the exchange.
+ * Drops the local versions below the floor that the peer of `exchange` does not have. The peer must be authoritative for the partition.
+ * Returns the number of versions dropped. Throws if a request to the peer fails.
  */
 export async function dropStrays(options: {
   readonly store: Store;

@@ -1,10 +1,12 @@
 /**
- * This node's closed timestamp, also called its floor promise. The node coordinates no more writes with timestamps up to that time, and
- * refuses new writes and hints that are that old. The stability floor (the tombstone GC watermark) can't rise above it.
+ * This node's closed timestamp, also called its floor promise. The node no longer coordinates writes at or below that timestamp, and it
+ * refuses incoming writes and hints at or below it. The stability floor (the tombstone GC watermark) can't rise above the closed timestamp.
  *
- * The closed timestamp trails the wall clock by more than the duration of an ordinary write, and stays below every write in flight here. It
- * is not stored. Instead, each advance first takes a timestamp from the node's clock, whose upper bound is persisted. After a restart, the
- * node derives from that bound the highest time that it could have closed.
+ * The closed timestamp trails the wall clock by more than the duration of an ordinary write, and stays below the timestamp of every write
+ * in flight on this node.
+ *
+ * The closed timestamp is not persisted. Instead, before advancing it, the node takes a timestamp from its hybrid clock, whose upper bound
+ * is persisted. After a restart, the node uses that bound to compute the highest timestamp that it could have closed.
  */
 
 import type { Timing } from '../../core/config.ts';
@@ -16,8 +18,8 @@ import type { NodeClock } from '../peers/node-clock.ts';
 import type { NodeIdentity } from '../peers/node-identity.ts';
 
 /**
- * The timestamps of the unfinished writes that this node coordinates. The stability floor stays below a write until it can no longer reach
- * a replica or become a hint.
+ * The timestamps of the in-flight writes that this node coordinates. The stability floor must stay below a write's timestamp for as long as
+ * the write can still reach a replica or be stored as a hint.
  */
 export class WritesUnderWay {
   /** The number of writes with each timestamp. */
@@ -51,11 +53,11 @@ export class ClosedTimestamp {
   #closedMs: number;
 
   constructor(options: {
-    /** Writes and hints that are `floorLagMs` behind the wall clock may be refused. */
+    /** The node may refuse writes and hints whose timestamps are more than `timing.floorLagMs` behind the wall clock. */
     readonly config: { readonly timing: Timing };
-    /** Supplies the clock bound from which this incarnation started. */
+    /** Supplies the persisted upper bound of the node's clock, as read at startup. */
     readonly identity: Pick<NodeIdentity, 'clockBoundAtStartMs'>;
-    /** Supplies the highest floor, which is a lower bound of the earlier closed timestamps. */
+    /** Supplies the highest stored floor. The closed timestamp was at least that high before the restart. */
     readonly store: { status(): Pick<StoreStatus, 'floorMaxMs'> };
     readonly clock: Clock;
     readonly nodeClock: NodeClock;
@@ -65,8 +67,8 @@ export class ClosedTimestamp {
     this.#nodeClock = options.nodeClock;
     this.#writesUnderWay = options.writesUnderWay;
     const { timing } = options.config;
-    // Imported values get timestamps in the past. If those were below the closed timestamp, replicas would refuse the values, and only
-    // their coordinator would have them.
+    // Imported values are given timestamps in the past, and the lag must cover them. Otherwise the replicas would refuse those values, and
+    // only the coordinator would store them.
     this.#lagMs = Math.max(timing.floorLagMs, formerMsMax(timing));
     const formerMs = options.identity.clockBoundAtStartMs - this.#lagMs;
     this.#closedMs = Math.max(0, formerMs, options.store.status().floorMaxMs);
@@ -81,14 +83,16 @@ export class ClosedTimestamp {
    * can't be saved.
    */
   async extend(): Promise<number> {
-    // A timestamp from a wrong clock would stay on disk, and keep this node from writing until real time has caught up.
+    // Do nothing until this node's clock has been compared with those of a majority. If it were fast, a future timestamp would be
+    // persisted, and the node could not write until real time caught up.
     if (!this.#nodeClock.hasHeardMajority) return 0;
     await this.#nodeClock.reserve();
     this.#nodeClock.mint();
     const nowMs = Math.min(this.#clock.wallNow(), this.#nodeClock.last.wallMs);
     const oldestMs = this.#writesUnderWay.oldestMs ?? Number.MAX_SAFE_INTEGER;
     this.#closedMs = Math.max(this.#closedMs, Math.min(nowMs - this.#lagMs, oldestMs - 1));
-    // After clocks were set back, the closed timestamp is in the future. A floor there would drop values that have not expired.
+    // If the clocks were set back, the closed timestamp may be in the future. Cap the result, because a floor in the future would purge
+    // values that have not expired yet.
     return Math.max(0, Math.min(this.#closedMs, this.#clock.wallNow() - this.#lagMs));
   }
 

@@ -1,17 +1,18 @@
 /**
- * Advances the stability floor, the tombstone GC watermark of a partition. Replicas purge tombstones below it, because no member can still
- * deliver an older version (docs/decisions/0012-deletes-need-no-timer.md).
+ * Advances the stability floor, the tombstone GC watermark of a partition. Replicas purge tombstones below the floor, because no member can
+ * still deliver an older version (docs/decisions/0012-deletes-need-no-timer.md).
  *
- * The first replica of a partition is the leader for its floor. Every `floorMs` it does the following:
+ * The first replica of a partition is the leader for its floor. Every `timing.floorMs`, the leader does the following:
  *
- * 1. It asks every member for its oldest hint, and for its closed timestamp (floor-promise.ts), up to which it delivers nothing new.
- * 2. It compares the replicas' versions up to the earliest of these times.
- * 3. If the replicas are equal, and none of them may have lost acknowledged writes, it sends the new floor to all members.
+ * 1. It asks every member for the timestamp of its oldest hint, and for its closed timestamp (floor-promise.ts). A member coordinates no
+ *    new writes at or below its closed timestamp.
+ * 2. It compares the replicas' data up to the earliest of those timestamps.
+ * 3. If the data is identical, and every replica is known to have lost no acknowledged write, it sends the new floor to all members.
  *
- * Nodes of other regions may deliver older versions too, and their replicas must be equal as well. So the leader asks them like members,
- * and each region has its own leaders.
+ * Each region has its own leaders. A leader includes the nodes of other regions in the first two steps, because they can also deliver older
+ * versions, and their replicas must match too.
  *
- * A replica that misses the new floor learns it at its next anti-entropy comparison. Operators can see why a floor is blocked.
+ * A replica that misses the new floor learns it at its next anti-entropy comparison. The node's status shows why a floor is blocked.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -36,14 +37,14 @@ import type { ClosedTimestamp } from './floor-promise.ts';
 
 export interface StabilityFloorOptions {
   readonly nodeContext: NodeContext;
-  /** Former members that may come back with older versions. The floor waits for them like for members. */
+  /** Removed members that may come back with older versions. They block the floor just as current members do. */
   readonly removed: readonly NodeId[];
   readonly store: Store;
   readonly trees: Pick<TreeResponder, 'answer'>;
   readonly closedTimestamp: ClosedTimestamp;
-  /** Milliseconds since a peer was last heard; undefined when never. */
+  /** Returns the milliseconds since this node last heard from a peer; undefined if it never has. */
   readonly silentMs: (peer: NodeId) => number | undefined;
-  /** Other regions; undefined if there are none. */
+  /** The nodes of the other regions; undefined if there is only one region. */
   readonly beyond?: Pick<RegionPeers, 'all' | 'isUp' | 'silentMs' | 'status'> | undefined;
 }
 
@@ -52,15 +53,18 @@ type StatesOfOwner = ReadonlyMap<number, PartitionState>;
 export class StabilityFloor {
   readonly task: BackgroundTask;
   readonly #options: StabilityFloorOptions;
-  /** All nodes of this region that may bring older versions. */
+  /** All nodes in this region that could deliver older versions: the current and the removed members. */
   readonly #members: readonly NodeId[];
   readonly #owned: readonly number[];
   readonly #led: readonly number[];
-  /** Partitions that only other nodes own. */
+  /** The partitions for which this node is not a replica. */
   readonly #foreign: readonly number[];
   /** For each partition that this node leads, why its floor was blocked at the last attempt. */
   readonly #reasons = new Map<number, string>();
-  /** The other regions, as known when this attempt began. A region that becomes unreachable during the attempt is still required. */
+  /**
+   * The other regions, as known when the current attempt to raise the floors began. If a region becomes unreachable during the attempt, its
+   * replies are still required.
+   */
   #regions: readonly HeardRegion[] = [];
 
   constructor(options: StabilityFloorOptions) {
@@ -80,8 +84,8 @@ export class StabilityFloor {
       observer,
       iterate: (signal) => this.#iterate(signal),
       pauseAfterErrorMs: floorMs,
-      // Just after a start, members may not have connected yet. An immediate attempt would report the floor as blocked, and delay it by a
-      // whole period.
+      // Just after startup, the other members may not have connected yet. An immediate attempt would report the floor as blocked, and the
+      // next attempt would come a full interval later.
       firstAfterMs: Math.min(floorMs, 2 * peerDownAfterMs),
     });
   }
@@ -117,7 +121,10 @@ export class StabilityFloor {
     };
   }
 
-  /** Why the floor of a partition is blocked; empty if it rises. Only its leader raises it, so a leader that is down is a reason too. */
+  /**
+   * Returns why the floor of a partition is blocked, or an empty string if it is advancing. Only the leader raises the floor, so the floor
+   * is also blocked while the leader is down.
+   */
   #reasonOf(partition: number): string {
     const { nodeContext, silentMs } = this.#options;
     const [leader = nodeContext.config.id] = nodeContext.placement.owners(partition);
@@ -135,13 +142,13 @@ export class StabilityFloor {
       await this.#raiseLed(signal);
       return floorMs;
     }
-    // One missing node holds all floors back, so the others are not asked. The next attempt comes soon after
-    // all nodes are back.
+    // One unreachable node blocks all floors, so there is no point in querying the other nodes. Retry after a short delay, so that the
+    // floors advance soon after the node is back.
     this.#note(this.#led, reason);
     return Math.min(floorMs, 2 * peerDownAfterMs);
   }
 
-  /** Names a node or region that is unreachable; undefined if all are reachable. */
+  /** If a node or region is unreachable, returns a message that names it as the reason why the floors are blocked. */
   #absence(): string | undefined {
     const { nodeContext, beyond } = this.#options;
     const { config, isUp } = nodeContext;
@@ -252,8 +259,8 @@ export class StabilityFloor {
   }
 
   /**
-   * Sends the floors to every member: replicas purge their tombstones, and other nodes refuse hints from below the floor. A member that
-   * misses the RPC learns the floors later.
+   * Sends the new floors to every member. Replicas then purge their tombstones, and other nodes refuse hints older than the floor. A member
+   * that misses the RPC learns the floors later.
    */
   async #raise(floors: readonly PartitionFloor[], signal: AbortSignal): Promise<void> {
     const { config, calls } = this.#options.nodeContext;
@@ -277,7 +284,7 @@ export class StabilityFloor {
   async #report(): Promise<FloorReport> {
     const { store, closedTimestamp } = this.#options;
     const promiseMs = await closedTimestamp.extend();
-    // A hint accepted before the closed timestamp advanced may not be in the store yet.
+    // Sync first, because a hint that was accepted before the closed timestamp advanced may not be in the store yet.
     await store.sync();
     const foreign = this.#foreign.filter((partition) => store.partitionSum(partition).count > 0);
     return { kind: 'floor-report', promiseMs, oldestHint: await store.oldestHint(), foreign };

@@ -1,9 +1,10 @@
 /**
- * Plain writes of keys in key groups. Each write runs as an atomic update of the group, and several writes of one client share an update.
+ * Blind writes to keys in key groups (sets of keys that are stored as one record). Each write runs as an atomic update of the group, and
+ * several writes from one client can share an update.
  *
- * If a client pipelines writes of a key, the last write must win. So each client's writes to a group run in order, and other clients don't
- * wait for them. While keys may still be stored outside of their groups, all writes to a group run in order: otherwise a write that must
- * first migrate its key would finish late, and overwrite a later write.
+ * If a client pipelines writes to a key, the last write must win. So each client's writes to a group run in order, independently of other
+ * clients' writes. While keys are still being migrated into their groups, all clients share one queue per group. Otherwise a write that
+ * must first migrate its key could finish late, and overwrite a later write.
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -32,7 +33,7 @@ export interface QueueClock {
 
 export interface GroupWritesOptions {
   readonly valueBytesMax: () => number;
-  /** False while keys may be stored outside of their groups. */
+  /** Returns true once all keys have been migrated into their groups. */
   readonly areWhole: () => boolean;
   readonly clock: QueueClock;
   readonly change: (request: ChangeTogetherRequest<Dots>) => Promise<ChangeOutcome<Dots>>;
@@ -40,7 +41,7 @@ export interface GroupWritesOptions {
 
 type QueuedWrite = WriteRequest & { readonly queuedAtMs: number };
 
-/** For each write, the dot (version id) of the version that it created, or of the newer version that superseded it. */
+/** One dot (version id) per write. It identifies the version that the write created, or the newer version that superseded the write. */
 type Dots = readonly Dot[];
 
 export class GroupWrites {
@@ -52,7 +53,7 @@ export class GroupWrites {
     this.#options = options;
   }
 
-  /** Never throws. */
+  /** Queues writes to a group. Never throws: errors are reported through each write's `onOutcome`. */
   add(group: Uint8Array, writes: readonly WriteRequest[]): void {
     const name = keyText(keyBytes(group));
     const queues = this.#queues.get(name) ?? new Map<object, QueuedWrite[]>();
@@ -69,7 +70,7 @@ export class GroupWrites {
       else {
         queues.set(writer, [queued(write, queuedAtMs)]);
         this.#queues.set(name, queues);
-        // Start after this loop, so that all writes of the call can share an update.
+        // Defer the start until this loop has finished, so that all of `writes` can share an update.
         void Promise.resolve().then(() => this.#writeAll(name, writer));
       }
     }
@@ -91,7 +92,7 @@ export class GroupWrites {
     const { clock } = this.#options;
     const lateBeforeMs = clock.nowMs() - limits.queueWaitMsMax;
     const inTime = queue.findIndex(({ queuedAtMs }) => queuedAtMs > lateBeforeMs);
-    const message = `waited ${limits.queueWaitMsMax} ms behind other writes to its key group; nothing was changed`;
+    const message = `timed out after ${limits.queueWaitMsMax} ms while queued behind other writes to the same key group; nothing was changed`;
     for (const write of queue.splice(0, inTime < 0 ? queue.length : inTime)) {
       clock.onTimeout();
       write.onOutcome({ kind: 'refused', code: 'OVERLOADED', message });
@@ -114,12 +115,14 @@ export class GroupWrites {
   }
 }
 
-/** The bytes that a write adds to an update: each write may change a different page. */
+/**
+ * Estimates the bytes that a write adds to an update. It includes a full page, because each write may change a different page of the group.
+ */
 function bytesOf({ value, keyLength }: WriteRequest): number {
   return value.length + keyLength + pageLimits.pageBytesMax;
 }
 
-/** Copies the key too, because its buffer may be reused before the write begins. */
+/** Copies a write for the queue. The key is copied too, because the caller may reuse its buffer before the write starts. */
 function queued(write: WriteRequest, queuedAtMs: number): QueuedWrite {
   return {
     ...writeToldTo(write, (outcome) => write.onOutcome(outcome)),
@@ -138,7 +141,8 @@ function decisionOn(held: HeldKeys, writes: readonly WriteRequest[], dot: Dot): 
     else dots.set(write, newer);
   }
   const answer = writes.map((write) => {
-    // Clients identify versions by dots. A write that a later write of the same update replaces gets a dot that no value has.
+    // Clients use the dot to identify a value. So if a later write in this update overwrites the same key, the earlier write gets a
+    // different dot, which matches no stored value.
     const isLast = last.get(keyText(write))?.write === write;
     return dots.get(write) ?? (isLast ? dot : dotBefore(dot));
   });
@@ -152,8 +156,8 @@ function dotBefore({ wallMs, counter, actor }: Dot): Dot {
 }
 
 /**
- * An imported write must have no effect if the key was written or deleted since the client read it. In that case, returns the version to
- * report.
+ * Returns the id of the version that supersedes an imported write, or undefined if the write should be applied. An imported write must have
+ * no effect if the key was written or deleted after the importing client read it.
  */
 function newerThan(write: WriteRequest, heldOf: HeldKeys): Dot | undefined {
   const { options } = write;
@@ -179,6 +183,6 @@ function outcomeOf(outcome: ChangeOutcome<Dots>, index: number): WriteOutcome {
     case 'refused':
       return outcome;
     case 'repeated':
-      throw new Error('no plain write names earlier attempts');
+      throw new Error('unexpected outcome "repeated": a blind write must not have earlier attempts');
   }
 }

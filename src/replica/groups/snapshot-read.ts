@@ -1,6 +1,6 @@
 /**
- * Reads a consistent snapshot of keys in any number of records (T7 in docs/internals/consensus.md). A request need not name all its keys in
- * advance. When it accesses a key that has not been read, all records are read again, and the request reruns.
+ * Reads a consistent snapshot of keys that may be stored in any number of records (rule T7 in docs/internals/consensus.md). A request need
+ * not declare all its keys in advance. If it accesses a key that has not been read, all records are read again, and the request is rerun.
  */
 
 import { isValueOf } from '../../core/record/history.ts';
@@ -18,18 +18,18 @@ type Unavailable = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 type Found = Exclude<ReadOutcome, Unavailable>;
 
 export type KeysRead = Extract<ReadTogether, { readonly kind: 'read' }> & {
-  /** The pages of a large value in the first record. */
+  /** Returns the pages of a large collection. The collection must be stored in the first record. */
   readonly pagesOf: (held: HeldValue) => TreePages | undefined;
 };
 
 export interface ReadingOptions {
   readonly records: Pick<RecordRequests, 'wallNow' | 'pagesOf'>;
-  /** The records known so far, starting with that of the first key. */
+  /** The keys of the records that the request is known to need. The record that holds the request's first key comes first. */
   readonly known: readonly Uint8Array[];
-  /** Must be a majority read if there may be several records. */
+  /** Reads one record. It must read from a majority of the replicas if the request may span several records. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
   readonly timeoutMs: number | undefined;
-  /** Lets other requests run between the parts of a large read. */
+  /** Yields to other requests between the batches of a large read. */
   readonly pause: (() => Promise<void>) | undefined;
 }
 
@@ -40,7 +40,7 @@ const tooMany: Unavailable = {
   code: 'LIMIT_EXCEEDED',
   answered: 0,
   required: 0,
-  message: `an atomic read has at most ${replicaLimits.recordsReadTogetherMax} keys outside of groups`,
+  message: `too many keys in an atomic read: the limit is ${replicaLimits.recordsReadTogetherMax}, and all keys in the same key group count as one`,
 };
 
 export async function readTogether(
@@ -76,12 +76,13 @@ export async function readTogether(
   const load = async (): Promise<boolean> => {
     if (!isOutdated()) {
       if (await view.pages.load()) return true;
-      // RPCs fail during a membership change, and pages of an older version may have been deleted.
+      // Loading pages can fail during a membership change, or because the version that was read is outdated and its pages were deleted. So
+      // read the records again, but only once.
       if (hasFailed) return false;
       hasFailed = true;
     }
     if ((await request.takeIn()) !== undefined) return false;
-    // Only the newest versions contain the migrated keys.
+    // Read the records again, because more may be needed now, and `takeIn` may have migrated keys into their key groups.
     const next = await look();
     if ('kind' in next) return false;
     view = viewOf(next);
@@ -100,7 +101,10 @@ export async function readTogether(
   };
 }
 
-/** Reads the records until two consecutive passes find the same versions, which then all existed at one moment in between. */
+/**
+ * Reads the records repeatedly until two consecutive passes return the same versions. Those versions were all current at the same moment,
+ * between the two passes.
+ */
 async function lookTwice(
   keys: readonly Uint8Array[],
   { read, pause }: Pick<ReadingOptions, 'read' | 'pause'>,
@@ -133,7 +137,7 @@ async function lookTwice(
   }
 }
 
-/** Whether a key is unchanged between two reads. A rewrite does not count as a change. */
+/** Whether a key is unchanged between two reads. A Paxos round that rewrites the same value does not count as a change. */
 function isSame(before: ReadOutcome | undefined, now: ReadOutcome): boolean {
   if (before === now) return true;
   if (before === undefined || before.kind === 'unavailable' || now.kind === 'unavailable') return false;

@@ -1,11 +1,12 @@
 /**
  * Decides when to raise the cluster's compatibility level (`core/ring/cluster-level.ts`).
  *
- * The level rises automatically once every member supports a higher one; each member reports its level when it connects. With `"upgrade":
- * "manual"` in the nodes file of any member, the rise waits for the operator, who can roll back to the earlier release until then.
+ * The level rises automatically once every member supports a higher level. Each member reports its highest supported level when it
+ * connects. If any member's nodes file has `"upgrade": "manual"`, only the operator can raise the level. Until then, the cluster can be
+ * rolled back to the earlier release.
  *
- * A new cluster has no earlier release to roll back to. So it waits only briefly for members that have never started, and its key groups
- * are enabled together with the level, before any of their keys is written.
+ * A new cluster has no earlier release to roll back to, so it waits only briefly for members that have never started. Its key groups are
+ * enabled in the same change that raises the level, before any key in those groups is written.
  *
  * The cluster id (`core/ring/cluster-id.ts`) is assigned when the level is raised, or later if some members have not started yet.
  */
@@ -32,20 +33,20 @@ export interface LevelRiseOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly observer: Observer;
-  /** The cluster id that this node has adopted from a peer, while its own cluster record has none. */
+  /** Returns the cluster id that this node has adopted from a peer. It is used while this node's cluster record has no id. */
   readonly adoptedId: () => string | undefined;
   /** The highest level that both a member and this node support; undefined while the member is unreachable. */
   readonly spokenBy: (member: NodeId) => number | undefined;
   /** True if a member first started on an empty disk with this release or a later one; undefined while the member is unreachable. */
   readonly isNew: (member: NodeId) => boolean | undefined;
-  /** The groups of a new cluster. */
+  /** The key groups to enable when a new cluster is bootstrapped. */
   readonly groups?: readonly string[] | undefined;
   /** Asks each live peer for its state. An entry is undefined if the peer did not reply. */
   readonly askAll: () => Promise<ReadonlyMap<NodeId, RecordReply | undefined>>;
   readonly change: (edit: (record: ClusterRecord) => ClusterRecord) => Promise<ClusterRecord>;
 }
 
-/** If a member is set to manual upgrades, all members are asked again after this time. */
+/** The delay before the next attempt to raise the level, if a member is configured for manual upgrades. */
 const retryMs = 60_000;
 /** How long a new cluster waits for members that have not started yet. */
 const foundersWaitMs = 1_000;
@@ -53,7 +54,7 @@ const foundersWaitMs = 1_000;
 export class LevelRise {
   readonly #options: LevelRiseOptions;
   readonly #beganAtMs: number;
-  /** In monotonic time. */
+  /** The earliest time for the next attempt to raise the level, in monotonic time. */
   #triesAgainAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: LevelRiseOptions) {
@@ -71,7 +72,7 @@ export class LevelRise {
   async try(): Promise<void> {
     const { clock, observer, askAll } = this.#options;
     const replies = [...(await askAll())];
-    // A silent member is asked again at the next heartbeat.
+    // If a member did not reply, try again at the next heartbeat.
     if (replies.some(([, reply]) => reply === undefined)) return;
     const waiting = replies.flatMap(([id, reply]) => (reply?.awaitsOperator === true ? [id] : []));
     if (waiting.length === 0) {
@@ -79,13 +80,13 @@ export class LevelRise {
       return;
     }
     this.#triesAgainAtMs = clock.monotonicNow() + retryMs;
-    const message = `every member supports a higher compatibility level, but ${waiting.join(', ')} is set to manual upgrades`;
+    const message = `every member supports a higher compatibility level, but it will not be raised automatically: "upgrade" is "manual" on ${waiting.join(', ')}`;
     observer.log('info', 'members.level-waits', message);
   }
 
   /**
    * Raises the level to the highest that all members support. Does nothing if this node supports no higher level. Rejects with
-   * `BAD_REQUEST` if another member is behind.
+   * `BAD_REQUEST` if another member is unreachable or supports no higher level.
    */
   async now(): Promise<ClusterRecord> {
     const { config, change, spokenBy } = this.#options;
@@ -98,20 +99,20 @@ export class LevelRise {
       if (behind.includes(config.id)) return record;
       throw new StoreError(
         'BAD_REQUEST',
-        `the compatibility level can't rise while ${behind.join(', ')} runs an earlier version or is unreachable: install this version ` +
-          'there first',
+        `can't raise the compatibility level while ${behind.join(', ')} runs an earlier version or is unreachable: make sure that ` +
+          'every member is running this version',
         { retryable: true },
       );
     });
   }
 
-  /** True if the cluster lacks an id, and can get one now. */
+  /** True if the cluster has no id yet, and one can be assigned now because all members are reachable. */
   isIdDue(record: ClusterRecord): boolean {
     const { spokenBy } = this.#options;
     return lacksId(record) && record.members.every(({ id }) => spokenBy(id) !== undefined);
   }
 
-  /** The next version of the record, with a cluster id. Returns `record` unchanged if no id is due. */
+  /** Returns the next version of the cluster record, with a cluster id assigned. Returns `record` unchanged if `isIdDue` is false. */
   identified(record: ClusterRecord): ClusterRecord {
     return this.isIdDue(record) ? this.#withId(withNextVersion(record)) : record;
   }
@@ -122,7 +123,7 @@ export class LevelRise {
     return { ...next, id: adoptedId() ?? newClusterId((bound) => random.below(bound)) };
   }
 
-  /** The members that support at most the current level, as far as this node knows. */
+  /** The members that are not known to support a higher level than the current one. */
   #membersBehind(record: ClusterRecord): readonly NodeId[] {
     const { clock, spokenBy } = this.#options;
     const { members, level } = record;
@@ -145,7 +146,8 @@ export class LevelRise {
   #withGroups(next: ClusterRecord, record: ClusterRecord): ClusterRecord {
     const { groups = [], isNew } = this.#options;
     if (groups.length === 0 || next === record || !this.#isFounding(record)) return next;
-    // A silent member may still have keys from an earlier cluster.
+    // An unreachable member may still have keys from an earlier cluster, stored outside their groups. So mark the groups as fully migrated
+    // only if every member is known to be new.
     const areWhole = record.members.every(({ id }) => isNew(id) === true);
     return { ...next, settings: { ...next.settings, groups, ...(areWhole ? { wholeGroups: groups } : {}) } };
   }

@@ -32,14 +32,14 @@ import type { Membership } from './membership.ts';
 export interface MembersRequestsOptions {
   readonly config: NodeConfig;
   readonly membership: Membership;
-  /** The version of this program. */
+  /** This node's software version. */
   readonly program: string | undefined;
   /** The highest compatibility level that both a member and this node support. */
   readonly spokenBy: (node: NodeId) => number | undefined;
   readonly isUp: (node: NodeId) => boolean;
   readonly silentMs: (node: NodeId) => number | undefined;
   readonly conditionOf: (node: NodeId) => NodeCondition | undefined;
-  /** The latest timestamp that this node knows of, in wall milliseconds. */
+  /** The highest timestamp that this node has seen, in wall-clock milliseconds. */
   readonly stampedMs: () => number;
   readonly regions: Pick<RegionRequestsOptions, 'peers' | 'scan'>;
 }
@@ -65,7 +65,7 @@ export class MembersRequests implements MembersApi {
     const { config, membership, program, spokenBy, isUp, silentMs, conditionOf } = this.#options;
     const told = await membership.askAll();
     const { version, members, owners } = this.record;
-    // Ignore a report from an earlier epoch: its count refers to another partition assignment.
+    // Ignore a report based on another version of the cluster record, because its count refers to a different partition assignment.
     const toFetch = (id: NodeId): number | undefined => {
       const condition = conditionOf(id);
       return condition?.epoch === version ? condition.toFetch : undefined;
@@ -88,7 +88,7 @@ export class MembersRequests implements MembersApi {
     return removed.map((member) => {
       const { id } = member;
       const condition = conditionOf(id);
-      // A member learns of its removal when it switches to this version of the cluster record.
+      // A removed member knows of its removal once it has switched to the current version of the cluster record.
       const isTold = isUp(id) && condition?.epoch === version;
       return {
         member,
@@ -125,12 +125,14 @@ export class MembersRequests implements MembersApi {
       if (!removed.includes(member.id) || (!isUp && heardBy.length === 0)) continue;
       const by = isUp ? this.#options.config.id : heardBy.join(', ');
       throw badRequest(
-        `${member.id} is alive (reachable from ${by}): let it leave instead, so that it hands over its data`,
+        `${member.id} is alive (reachable from ${by}) and can't be removed. Use "leave" instead, so that it hands over its data`,
       );
     }
     const back = this.removed().find(({ member, isUp }) => isUp && removed.includes(member.id));
     if (back !== undefined) {
-      throw badRequest(`${back.member.id} is back, and exits once it has handed over its data`);
+      throw badRequest(
+        `${back.member.id} was already removed, but is running again. It will exit once it has handed over its data`,
+      );
     }
     const { membership, config } = this.#options;
     return await membership.change((record) => wished(record, wishes, config.quorum));
@@ -146,8 +148,8 @@ export class MembersRequests implements MembersApi {
         const silent = voters.filter((id) => !isUp(id)).join(', ');
         throw new StoreError(
           'NO_MAJORITY',
-          `${voters.join(', ')} would own all partitions, and would have no majority without ${silent}: start it, or ` +
-            'remove it with this change',
+          `after this change, the voting members (${voters.join(', ')}) would have no majority without ${silent}. ` +
+            'Start the unreachable nodes, or remove them in the same change',
           { retryable: true },
         );
       }
@@ -155,7 +157,7 @@ export class MembersRequests implements MembersApi {
       if (absent.length > 0) {
         throw new StoreError(
           'BAD_REQUEST',
-          `${absent.join(', ')} would get partitions, but is unreachable: start it, or remove it with this change`,
+          `this change assigns partitions to unreachable nodes (${absent.join(', ')}): start those nodes, or remove them in the same change`,
           { retryable: true },
         );
       }
@@ -191,7 +193,7 @@ export class MembersRequests implements MembersApi {
         "these settings are shared by all regions, and can't change while there is more than one region",
       );
     }
-    // This time is later than every timestamp that this node has seen.
+    // New sibling prefixes must take effect after every timestamp that this node has seen.
     const nowMs = stampedMs() + 1;
     return await membership.change((record) => {
       if (from !== undefined && JSON.stringify(from.settings) !== JSON.stringify(record.settings))
@@ -222,15 +224,16 @@ export class MembersRequests implements MembersApi {
     const alive = (await this.status())
       .filter(({ member, isUp, heardBy }) => lost.includes(member.id) && (isUp || heardBy.length > 0))
       .map(({ member }) => member.id);
-    if (alive.length > 0) throw badRequest(`${alive.join(', ')} is still reachable`);
+    if (alive.length > 0)
+      throw badRequest(`can't declare nodes lost while they are still reachable: ${alive.join(', ')}`);
     if (lost.includes(config.id)) throw badRequest(`${config.id} can't declare itself lost`);
     return await membership.impose(withoutLost(this.record, lost, config.quorum.n));
   }
 }
 
 /**
- * The settings with new sibling prefixes. `wholeGroups` is reset, since keys that stop keeping siblings may be stored outside of their
- * groups.
+ * Returns the settings with new sibling prefixes (key prefixes under which concurrent versions are kept). Resets `wholeGroups`, the list of
+ * fully migrated key groups, because keys that no longer keep siblings may still be stored outside their groups.
  */
 function siblingsWith(
   nowMs: number,
@@ -243,8 +246,8 @@ function siblingsWith(
   const narrower = before.siblings.find(isNarrower);
   if (narrower !== undefined) {
     const message =
-      `keys under ${JSON.stringify(narrower.prefix)} already keep siblings, and other keys under the shorter prefix may be in ` +
-      'key groups: choose prefixes that do not overlap with it';
+      `keys under ${JSON.stringify(narrower.prefix)} already keep siblings. That prefix can't be widened, because the additional keys ` +
+      'may be in key groups. Choose a prefix that does not overlap with it';
     throw badRequest(message);
   }
   return { siblings: beginningAt(nowMs, siblings, before.siblings, before.groups), wholeGroups: [] };

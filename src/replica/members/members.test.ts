@@ -95,7 +95,7 @@ test('a change that would leave the members without a majority waits for those t
     await members.wish(new Map([3, 4].map((number) => [id(number), { go: 'leave' }])));
     const change = (): Promise<unknown> =>
       members.apply({ version: members.plan().version, acceptLoss: false });
-    await assert.rejects(change(), /n1, n2 would own all partitions, and would have no majority without n1/);
+    await assert.rejects(change(), /voting members \(n1, n2\) would have no majority without n1/);
     stage.cluster.start(stage.machine(1));
     await stage.world.sleep(4 * second);
     await change();
@@ -137,7 +137,7 @@ test('a member that never started gets no partitions', () =>
     await members.join([newMember(4)]);
     const change = (): Promise<unknown> =>
       members.apply({ version: members.plan().version, acceptLoss: false });
-    await assert.rejects(change(), /n4 would get partitions, but is unreachable/);
+    await assert.rejects(change(), /assigns partitions to unreachable nodes \(n4\)/);
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
     await change();
     await until(stage, () => members.record.members.length === 3);
@@ -205,7 +205,7 @@ test('after most members are permanently lost, the rest continue with the data t
   playWritten({ nodes: 5 }, async (stage) => {
     const { members } = stage.node(4);
     const lost = [1, 2, 3].map(id);
-    await assert.rejects(members.giveUp(lost), /n1, n2, n3 is still reachable/);
+    await assert.rejects(members.giveUp(lost), /still reachable: n1, n2, n3/);
     for (const number of [1, 2, 3]) stage.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
     await stage.world.sleep(4 * second);
     const wish = members.wish(new Map([[id(4), { weight: 2 }]]));
