@@ -266,7 +266,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     await begin('#story=two-buyers');
     await press('Play');
     await says('That was the lesson.');
-    await page.locator('#steps .answer', { hasText: /refused: (ada|linus) has it/ }).waitFor();
+    await page.locator('#steps .answer', { hasText: /refused: (ada|linus) holds the lock/ }).waitFor();
   });
 
   test('a corrupt link is refused with its reason, and the page continues', async () => {

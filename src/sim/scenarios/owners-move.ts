@@ -1,11 +1,12 @@
 /**
- * Scenario: membership changes while clients write. Nodes join, leave, die permanently, are replaced, and get other weights. Some are
- * removed although they were only cut off, and come back. Membership plans are applied through any node and sometimes cancelled, while
- * nodes crash, and disks and networks fail as the seed's plan says. A cluster that is too small to lose a member grows first.
+ * Scenario: membership changes while clients write. Nodes join, leave, die permanently, are replaced, or change weight. Some nodes are
+ * removed while they are only unreachable, and later come back. Membership plans are applied through any node and sometimes cancelled.
+ * Meanwhile nodes crash, and disks and networks fail, as chosen by the seed. A cluster that is too small to lose a member grows first.
  *
  * No acknowledged write may be missing at the end. Under a strict quorum no write may be missing at any time, and reads must be monotonic.
- * Some clients append to lists by atomic updates, and no update may be lost or duplicated. Other clients write a key that keeps siblings,
- * without any loss, or transfer amounts between the keys of a key group. In many runs the other keys are moved into a group during the run.
+ * Some clients append to lists by atomic updates, and no update may be lost or duplicated. Other clients write to a key that keeps
+ * siblings, and none of those writes may be lost. Still others transfer amounts between the keys of a key group. In many runs, existing
+ * keys are also migrated into a new key group.
  *
  * At the end no membership change may be in progress, every record must be on its owners and nowhere else, and the tombstone GC watermark
  * must have passed the last write. Each version of the cluster record must have had the same content on all nodes.
@@ -70,18 +71,22 @@ const listPauseMicrosMax = 400_000;
 /** A membership change finishes, or can be cancelled, within this time after the last fault. */
 const endWithinMicros = 60_000_000;
 const changePauseMicros = { min: 500_000, max: 5_000_000 };
-/** Clients work at least this long on average, which is enough for several membership changes. */
+/** Minimum average duration of a client's workload. It is long enough for several membership changes. */
 const workMicrosMin = 20_000_000;
-/** The longest pause is this many times the average pause. */
+/** Ratio of a client's longest pause to its average pause. */
 const pausesPerLongest = 5;
-/** Some cut-off members come back in time to hand over their records, and others later. */
+/**
+ * How long the cluster waits for a removed member to hand over its records. Some isolated members come back in time, and others too late.
+ */
 const awaitRemovedMs = 15_000;
 const cutOffMicrosMax = 20_000_000;
 const answerWithinMicros = 15_000_000;
 
 export const ownersMove: Scenario = { name: 'owners-move', rarePaths, planFrom: withMovingOwners, play };
 
-/** Adjusts the drawn plan: the tombstone GC watermark advances fast, and the workload is slowed down to span several membership changes. */
+/**
+ * Adjusts the seed's plan: the tombstone GC watermark advances fast, and the workload is slowed down to span several membership changes.
+ */
 function withMovingOwners(plan: SwarmPlan): SwarmPlan {
   const withFastFloors = withFloors(plan);
   const { operationsPerClient, burstMax, pauseMicrosMax } = withFastFloors.workload;
@@ -99,7 +104,7 @@ function withMovingOwners(plan: SwarmPlan): SwarmPlan {
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  // Transfers take much of the time of a run.
+  // Only a third of the runs have transfers, because they are slow to simulate.
   const hasTransfers = world.random.fork('has transfers').below(3) === 0;
   const cluster = plannedCluster(world, plan, openStore, {
     groups: hasTransfers ? ['{}'] : [],
@@ -107,11 +112,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   });
   await cluster.startAll(startWithinMicros);
   const changes: ListOperation[] = [];
-  // Any cluster may grow beyond N nodes.
+  // This holds even if the cluster starts with only N nodes, because it may grow and then has fallback nodes.
   const isSloppy = plan.quorumMode === 'sloppy';
   const lists = { world, cluster, plan, operations: changes, history, homes: homesOf(world), isSloppy };
   const mixed = new MixedLoad(lists, { membersChange: true });
-  // Update each key through Paxos first, since plain writes to a key that Paxos has never updated have weaker guarantees.
+  // Update each key through Paxos first, since blind writes have weaker guarantees on a key that Paxos has never updated.
   for (const key of listKeys)
     await new ListClient(lists, world.random.fork('first change')).repeat(key, 'append');
   const transfers = new Transfers({ world, cluster, history, homes: homesOf(world) });
@@ -147,15 +152,15 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   cluster.failedStarts.length = 0;
   const faulty = [...history.operations];
   const troubles = await mover.finish();
-  // A member that was removed while it was down fails to start once, because of its own disk, before it leaves the cluster. That is
-  // expected.
+  // Ignore these failed starts. A member that was removed while it was down is expected to fail one start, because of the state on its
+  // disk, before it leaves the cluster.
   cluster.failedStarts.length = 0;
-  // A Paxos proposal for the cluster record that was left undecided may be completed by the next change, here the raise of the
-  // compatibility level. If the upgrade stalls for that reason, finish the membership change and wait again.
+  // Raising the compatibility level updates the cluster record, which may complete an undecided Paxos proposal for a membership change. If
+  // the upgrade stalls for that reason, finish the membership change and wait again.
   if ((await cluster.whenUpgraded(endWithinMicros)).length > 0) {
     troubles.push(...(await mover.finish()), ...(await cluster.whenUpgraded(endWithinMicros)));
   }
-  // Likewise, the change that records that all keys have moved into their groups may complete an undecided proposal.
+  // The end of a key group migration also updates the cluster record, so it too may complete an undecided proposal.
   const settingsOf = ({ api }: SimNode): Required<SharedSettings> | undefined => api?.members.settings;
   const areWhole = (): boolean =>
     cluster.nodes.every((node) => settingsOf(node)?.wholeGroups.length === settingsOf(node)?.groups.length);
@@ -214,18 +219,18 @@ async function keepStepping(
   }
 }
 
-/** Changes the members at random, as operators at several nodes might. */
+/** Makes random membership changes through random nodes, like several independent operators. */
 class Mover {
   readonly broken: Violation[] = [];
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #plan: SwarmPlan;
   readonly #random: SimRandom;
-  /** The text of each version of the cluster record that some node served. */
+  /** The text of each observed version of the cluster record, by version number. */
   readonly #versions = new Map<number, string>();
   /** Cluster records that were already compared with the records of other nodes. */
   readonly #compared = new WeakSet<ClusterRecord>();
-  /** Members that are permanently dead, or cut off. */
+  /** Members that are permanently dead or currently isolated from the network. */
   readonly #dead = new Set<NodeId>();
   #latest: ClusterRecord | undefined;
   #numbers: number;
@@ -279,12 +284,12 @@ class Mover {
     };
     for (const node of this.#cluster.nodes) this.#cluster.start(node);
     if (!(await this.#cluster.waitUntil(isAtRest, endWithinMicros))) {
-      // An operator can always cancel a change.
+      // The membership change is stuck, so cancel it, as an operator would.
       await this.#attempt(async () => void (await this.#serving()?.api?.members.cancel()));
       if (!(await this.#cluster.waitUntil(isAtRest, endWithinMicros))) return [this.#hindrance()];
     }
     const trouble = await this.#removeMissing().catch((error: unknown) => errorMessageOf(error));
-    if (trouble !== undefined) return [`members that are gone can't be removed: ${trouble}`];
+    if (trouble !== undefined) return [`could not remove the dead members: ${trouble}`];
     if (!(await this.#cluster.waitUntil(isAtRest, endWithinMicros))) return [this.#hindrance()];
     return [];
   }
@@ -292,7 +297,7 @@ class Mover {
   #hindrance(): string {
     const records = this.#cluster.nodes.map(({ id, api }) => {
       const { version, next } = api?.members.record ?? { version: 0, next: undefined };
-      return `${id} at version ${version}${next === undefined ? '' : ', moving'}`;
+      return `${id} at version ${version}${next === undefined ? '' : ', change in progress'}`;
     });
     return `a membership change did not finish: ${records.join('; ')}`;
   }
@@ -305,15 +310,18 @@ class Mover {
     for (let tries = 0; ; tries++) {
       try {
         const at = this.#serving();
-        if (at === undefined) throw new Error('no node serves');
+        if (at === undefined) throw new Error('no node is serving');
         await this.#answered(this.#wishOut(at, isMissing));
         const members = at.api?.members;
         if (members === undefined) throw new Error(`${at.id} has exited`);
         await this.#answered(members.apply({ version: members.plan().version, acceptLoss: false }));
         break;
       } catch (error) {
-        // Retry, because failures can be transient. A paused member may not know yet that it was removed. An earlier staged change (`wish`)
-        // may take effect only now. And a node that has restarted with another release does not reply to earlier requests.
+        // Retry, because these failures are transient:
+        //
+        // - A paused member may not know yet that it was removed.
+        // - A change that was staged earlier (`wish`) may take effect late.
+        // - A node that has restarted with another release does not reply to requests from before the restart.
         if (tries === 5) throw error;
         await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
       }
@@ -325,12 +333,12 @@ class Mover {
     return (await this.#cluster.waitUntil(areOut, endWithinMicros)) ? undefined : this.#hindrance();
   }
 
-  /** Plans the removal of the missing members, and lets new members join until the quorums can be met. */
+  /** Stages the removal of the missing members. First adds new members, if too few would remain for a quorum. */
   async #wishOut(at: SimNode, isMissing: (member: ClusterMember) => boolean): Promise<void> {
     const members = at.api?.members;
     if (members === undefined) return;
     if (members.record.members.some(({ wish }) => wish !== undefined)) {
-      // Another node may have cancelled the staged changes, which this node learns only now.
+      // The cancellation may fail, because another node may already have cancelled the staged changes without this node's knowledge.
       await this.#attempt(async () => void (await members.cancel()));
     }
     const { r, w } = this.#plan.quorum;
@@ -361,10 +369,10 @@ class Mover {
       if (members.length === 0 || members.some(({ id }) => id === node.id)) continue;
       // A removed member may come back, and then exits on its own.
       if (removed.some(({ id }) => id === node.id)) continue;
-      // A node that has left is switched off. A node that has just joined is not known everywhere yet.
+      // Switch off only nodes that have left. A node that has just joined may not be in any observed cluster record yet.
       if (!this.#versionsKnow(node.id)) continue;
       this.#world.sometimes.count('moves.left');
-      this.#world.note(`${node.id} is out of the cluster`);
+      this.#world.note(`${node.id} has left the cluster`);
       node.crash({ kind: 'killed', unsynced: 'lose' });
       this.#cluster.forget(node.id);
     }
@@ -376,7 +384,7 @@ class Mover {
     const known = this.#versions.get(record.version) ?? text;
     this.#versions.set(record.version, known);
     if (known === text) return;
-    const message = `${id} and another node differ in version ${record.version} of the cluster record: ${text}, not ${known}`;
+    const message = `nodes disagree on version ${record.version} of the cluster record: ${id} has ${text}, but another node has ${known}`;
     this.broken.push({ guarantee: 'one-record-a-version', key: undefined, message });
   }
 
@@ -392,14 +400,14 @@ class Mover {
 
   async #attempt(change: () => Promise<void>): Promise<void> {
     await this.#answered(change()).catch((error: unknown) =>
-      this.#world.note(`refused: ${errorMessageOf(error)}`),
+      this.#world.note(`the membership change failed: ${errorMessageOf(error)}`),
     );
   }
 
-  /** Rejects after a timeout, since a node that dies never replies. */
+  /** Waits for `outcome`, but rejects after a timeout, since a node that dies never replies. */
   async #answered(outcome: Promise<unknown>): Promise<void> {
     const late = this.#world.sleep(answerWithinMicros).then(() => {
-      throw new Error('no answer');
+      throw new Error('timed out waiting for a reply');
     });
     await Promise.race([outcome, late]);
   }
@@ -412,7 +420,7 @@ class Mover {
     if (record.next !== undefined) {
       if (this.#random.below(10) !== 0) return;
       await members.cancel();
-      this.#count('moves.cancelled', `${at.id} cancels`);
+      this.#count('moves.cancelled', `${at.id} cancels the membership change`);
       return;
     }
     const others = record.members.filter(({ id, wish }) => wish?.go === undefined && !this.#dead.has(id));
@@ -434,7 +442,7 @@ class Mover {
         await this.#wish(at, some, { weight: this.#random.between(1, 3) });
     }
     await members.apply({ version: members.plan().version, acceptLoss: false });
-    this.#count('moves.applied', `${at.id} applies the plan`);
+    this.#count('moves.applied', `${at.id} applies the membership plan`);
   }
 
   async #wish(at: SimNode, id: NodeId, wish: MemberWish): Promise<void> {
@@ -453,19 +461,20 @@ class Mover {
   }
 
   /**
-   * Takes a member out: it dies and is removed if the cluster can afford that, and otherwise leaves gracefully. In half of the cases a new
-   * node joins to take over exactly its partitions.
+   * Takes a member out of the cluster. If the cluster can tolerate the loss, the member is killed or isolated, and then removed. Otherwise
+   * it leaves gracefully. In half of the cases a new node joins to take over exactly its partitions.
    */
   async #replaceOrRemove(at: SimNode, id: NodeId): Promise<void> {
     const { nodes } = this.#cluster;
     const { n, r, w } = this.#plan.quorum;
-    // A removed member counts as lost until it has handed over its records, for which all their owners must be up.
+    // A removed member counts as a lost replica until it has handed over its records. The handover needs all owners of those records to be
+    // up.
     const isWhole =
       this.#dead.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);
     const mayLoseOne = n - Math.min(r, w, Math.floor(n / 2) + 1) + 1 < n && isWhole;
     const replacedBy = this.#random.below(2) === 0 ? await this.#join(at) : undefined;
     const node = nodes.find((each) => each.id === id);
-    // The other members must be able to decide on the node's removal.
+    // The remaining voters must form a majority, so that they can commit the removal.
     const voters = at.api === undefined ? [] : votersOf(at.api.members.record);
     const isDying = mayLoseOne && voters.length > 2 && id !== at.id && node !== undefined && nodes.length > n;
     if (isDying) {
@@ -486,11 +495,11 @@ class Mover {
     });
   }
 
-  /** Cuts a member off from the others for a while. */
+  /** Isolates a member from all other nodes for a random time. */
   async #cutOff(id: NodeId): Promise<void> {
     const { network, nodes } = this.#cluster;
     const others = nodes.map((node) => node.id).filter((other) => other !== id);
-    this.#world.note(`${id} is cut off`);
+    this.#world.note(`${id} is cut off from the other nodes`);
     network.partition([id], others);
     await this.#world.sleep(this.#random.between(2_000 * this.#plan.timing.peerDownAfterMs, cutOffMicrosMax));
     this.#world.note(`${id} is reachable again`);

@@ -1,10 +1,10 @@
 /**
- * Scenario: clients write in one of two regions, and read in both, while nodes crash and the regions are partitioned (`two-regions.ts`). In
- * half of the runs some keys become active-active during the run, and clients write them in both regions.
+ * Scenario: clients write in one of two regions and read in both, while nodes crash and the regions are partitioned (`two-regions.ts`). The
+ * region that accepts writes is the home region, and the other is its follower. In half of the runs some keys become active-active during
+ * the run, and clients write them in both regions.
  *
- * Then the follower region may lose some or all of its disks. Or the home region is lost: the follower takes over by failover, and clients
- * continue there. The former home region first comes back on its old disks, and its nodes must exit. It then starts again empty, as a
- * follower.
+ * Afterwards the follower may lose some or all of its disks. Alternatively, the home region is lost, and clients fail over to the follower.
+ * The former home region then restarts on its old disks, and its nodes must exit. Finally it restarts on empty disks, as a follower.
  *
  * At the end all replicas in both regions must hold the same versions, the tombstone GC watermark must have passed the last write, and the
  * home region must have every acknowledged write and delete. No surviving region may lose a write of its own clients, and writes that had
@@ -46,14 +46,14 @@ const rarePaths = [
   'regions.reached',
 ];
 
-/** The possible disasters after the faults. Each run picks one entry. */
+/** What is lost after the fault injection phase. Each run picks one entry at random. */
 const losses = ['follower', 'none', 'home', 'none', 'some disks', 'none', 'none', 'none'] as const;
 const equalWithinMicros = 60_000_000;
 const endedWithinMicros = 60_000_000;
 
 export const regions: Scenario = { name: 'regions', rarePaths, planFrom: withTwoRegions, play };
 
-/** Adjusts the drawn plan for two clusters of equal size, with a fast-advancing tombstone GC watermark. All nodes run this release. */
+/** Adjusts the seed's plan for two clusters of equal size, with a fast-advancing tombstone GC watermark. All nodes run this release. */
 function withTwoRegions(drawn: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withFloors(drawn);
   const { workload } = plan;
@@ -156,7 +156,7 @@ class RegionStory extends TwoRegions {
     }
   }
 
-  /** The follower loses all disks, or all except one. */
+  /** Wipes the disks of all nodes in the follower region or, unless `areAll`, of all nodes except one. */
   async loseDisksOfFollower(areAll: boolean): Promise<string[]> {
     this.#world.sometimes.count(areAll ? 'regions.follower-lost-all' : 'regions.follower-lost-disks');
     await this.#world.sleep(this.random.skewed(0, 5_000_000));
@@ -165,16 +165,16 @@ class RegionStory extends TwoRegions {
     return [];
   }
 
-  /** The nodes of a region start on empty disks, and follow another region. */
+  /** Restarts the nodes of `follower` on empty disks, and makes that region follow `home`. */
   async startAnew(home: SimCluster, follower: SimCluster): Promise<string[]> {
     for (const node of follower.nodes) node.replaceDisk();
     return await this.meet(home, follower);
   }
 
-  /** The home region is lost, and its follower takes over. */
+  /** Powers off the home region, and fails over to its follower. */
   async loseHome(): Promise<string[]> {
     this.#world.sometimes.count('regions.home-lost');
-    // Writes that the home region has not replicated by now are lost with it.
+    // Let replication run for a random time. Writes that are still unreplicated after that are lost with the home region.
     await this.us.startAll(startWithinMicros);
     await this.#world.sleep(this.random.skewed(0, 10_000_000));
     this.eu.powerLoss('lose');
@@ -183,11 +183,11 @@ class RegionStory extends TwoRegions {
       await regions?.part({ name: 'eu', acceptLoss: true });
       return [];
     } catch (error) {
-      return [`the home region can't be removed: ${errorMessageOf(error)}`];
+      return [`could not remove the home region: ${errorMessageOf(error)}`];
     }
   }
 
-  /** Nodes of a removed home region start again on their disks, and must exit. */
+  /** Restarts nodes of the removed home region on their old disks, and checks that they exit. */
   async endHome(): Promise<string[]> {
     const { nodes } = this.eu;
     for (const node of nodes.slice(this.random.below(nodes.length))) this.eu.start(node);
@@ -195,7 +195,7 @@ class RegionStory extends TwoRegions {
     const haveEnded = (): boolean => nodes.every(({ isRunning }) => !isRunning);
     const areGone = await this.eu.waitUntil(haveEnded, endedWithinMicros, 200_000);
     this.eu.failedStarts.length = 0;
-    return areGone ? [] : ['nodes of the removed home region keep running'];
+    return areGone ? [] : ['nodes of the removed home region did not exit'];
   }
 
   async judge({
@@ -211,12 +211,12 @@ class RegionStory extends TwoRegions {
     readonly home: SimCluster;
     readonly follower: SimCluster;
     readonly ofHome: History;
-    /** Operations in the first home region, while other clients read in its follower. */
+    /** Operations in the original home region, before any failover. */
     readonly first: History;
     readonly ofFollower: History;
     /** The prefix of active-active keys. */
     readonly freed: string | undefined;
-    /** Operations in a lost region, except writes that another region had received. */
+    /** Operations in the region that lost its data, except writes that had already reached the other region. */
     readonly mayBeLost: ReadonlySet<Operation>;
     readonly troubles: readonly string[];
   }): Promise<Violation[]> {
@@ -238,7 +238,7 @@ class RegionStory extends TwoRegions {
         sums: [...sums, ...(there[partition]?.sums ?? [])],
       }));
     };
-    // Each region purges expired values independently, shortly before or after the other region.
+    // Wait for the regions to converge, since each region purges expired values at a slightly different time.
     const areEqual = (): boolean => replicasConverge({ copies: [], sums: sumsNow() }).length === 0;
     await home.waitUntil(areEqual, equalWithinMicros, 200_000);
     return [
@@ -280,7 +280,7 @@ function regionsShowTheSame(
   return here.flatMap((read, index) => {
     const [one, other] = [shown(read), shown(there[index])];
     if (one === other) return [];
-    const message = `the home region has ${one}, and its follower ${other}`;
+    const message = `the home region has ${one}, but its follower has ${other}`;
     return [{ guarantee: 'regions-show-the-same', key: read.key, message }];
   });
 }

@@ -1,8 +1,8 @@
 /**
- * Waits until a cluster is quiescent ("at rest") after its faults. Every node must be running, see all other nodes, and be authoritative
- * for its partitions (known to lack no acknowledged write). Replicas must hold the same versions, and no hint, Paxos promise or unused
- * B+tree page may be left. If the plan makes the tombstone GC watermarks ("floors") advance fast, they must also have passed the last
- * write.
+ * Waits until a cluster is quiescent ("at rest") after fault injection. Every node must be running, see all other nodes as up, and be
+ * authoritative for its partitions (known to have lost no acknowledged write). Replicas must hold the same versions, and no hint, Paxos
+ * promise or unused B+tree page may be left. If the run's plan makes the tombstone GC watermarks ("floors") advance fast, they must also
+ * have passed the last write.
  */
 
 import { placementOfRecord } from '../../core/ring/cluster-record.ts';
@@ -14,15 +14,18 @@ import type { SimNode } from '../sim-node.ts';
 import { startWithinMicros, type Stage } from './under-faults.ts';
 
 const restWithinMicros = 120_000_000;
-/** Inspecting all Paxos promises and trees is as expensive as many events. */
+/** Polling interval. It is long because inspecting all Paxos promises and B+trees costs as much as simulating many events. */
 const lookEveryMicros = 200_000;
 
-/** Resolves to a list of problems: the reasons why the cluster is still busy after two minutes, and any failed starts. */
+/**
+ * Waits until the cluster is quiescent. Resolves to a list of problems: the reasons why it is still busy after two minutes, and any failed
+ * starts.
+ */
 export async function rest(stage: Stage): Promise<string[]> {
   const { world, cluster, plan } = stage;
   const failed = (): string[] => cluster.failedStarts.splice(0);
   if (!(await cluster.startAll(startWithinMicros))) return ['a node did not start', ...failed()];
-  // Wait until writes that were still waiting for a replica at the last fault have timed out and stored their hints.
+  // Writes may still be waiting for a replica after the last fault. Let them time out and store their hints.
   await world.sleep(4_000 * plan.timing.requestTimeoutMs);
   let lastTimestampMs = latestWallMs(cluster);
   const record = cluster.nodes[0]?.api?.members.record;
@@ -33,7 +36,7 @@ export async function rest(stage: Stage): Promise<string[]> {
     if (unrest.length === 0 || world.scheduler.nowMicros >= deadline) return [...unrest, ...failed()];
     const hasHints = cluster.nodes.some(({ store }) => (store?.hints().length ?? 0) > 0);
     await world.sleep(lookEveryMicros);
-    // The replay of a hint may rewrite its key.
+    // Replaying a hint may rewrite its key with a new timestamp.
     if (hasHints) lastTimestampMs = latestWallMs(cluster);
   }
 }
@@ -45,9 +48,11 @@ async function unrestIn({ cluster, plan }: Stage, lastTimestampMs: number): Prom
     if (api === undefined || store === undefined) return [`${id} is down`];
     const reasons = new Set(api.floor().partitions.map(({ reason }) => reason));
     return [
-      ...api.peers().flatMap((peer) => (peer.up ? [] : [`${id} does not see ${peer.id}`])),
-      ...store.hints().map(({ target }) => `${id} keeps hints for ${target}`),
-      ...(store.status().doubt === false ? [] : [`${id} does not vouch yet (${store.status().doubt})`]),
+      ...api.peers().flatMap((peer) => (peer.up ? [] : [`${id} considers ${peer.id} down`])),
+      ...store.hints().map(({ target }) => `${id} still has hints for ${target}`),
+      ...(store.status().doubt === false
+        ? []
+        : [`${id} is not yet authoritative for its partitions (cause: ${store.status().doubt})`]),
       ...(!hasFastFloors || hasFloorPast(node, lastTimestampMs)
         ? []
         : [`the tombstone floor of ${id} has not passed the last write (${[...reasons].join(', ')})`]),
@@ -61,9 +66,9 @@ async function unrestIn({ cluster, plan }: Stage, lastTimestampMs: number): Prom
       if (store === undefined) return [];
       const { torn, wasteful } = await treesOf(store.pages, plan.partitions);
       return [
-        ...(await store.storedPromises(9)).map(() => `${id} keeps a Paxos promise`),
-        ...torn.map(() => `${id} lacks pages of a tree`),
-        ...wasteful.map(() => `${id} keeps dead pages of a tree`),
+        ...(await store.storedPromises(9)).map(() => `${id} still has a Paxos promise`),
+        ...torn.map(() => `${id} is missing pages of a B+tree`),
+        ...wasteful.map(() => `${id} still has unused B+tree pages`),
       ];
     }),
   );

@@ -1,4 +1,4 @@
-/** All scenarios, and how often seeds play each. */
+/** All simulation scenarios, and the probability that a seed picks each of them. */
 
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { agreedChanges } from './agreed-changes.ts';
@@ -42,11 +42,11 @@ export const scenarios: readonly Scenario[] = choices.map(({ scenario }) => scen
 
 export function scenarioNamed(name: string): Scenario {
   const found = scenarios.find((scenario) => scenario.name === name);
-  if (found === undefined) throw new Error(`there is no scenario ${name}`);
+  if (found === undefined) throw new Error(`unknown scenario: ${name}`);
   return found;
 }
 
-/** The scenario that a seed plays. */
+/** Picks the scenario for a seed. */
 export function drawScenario(random: SimRandom): Scenario {
   const drawn = choices.find(({ oneIn, stream }) => random.fork(stream).below(oneIn) === 0);
   return drawn?.scenario ?? durableWrites;

@@ -1,4 +1,4 @@
-/** A scenario is a kind of run that the simulator plays. `scenario-list.ts` has all of them. */
+/** A scenario is a kind of simulation run. `scenario-list.ts` lists all scenarios. */
 
 import type { Violation } from '../checkers/broken-promise.ts';
 import type { History } from '../clients/history.ts';
@@ -9,11 +9,11 @@ import type { OpenStore } from '../sim-node.ts';
 export interface Scenario {
   readonly name: string;
   /**
-   * Coverage counters of rare code paths, which must be nonzero after about two hundred seeds. Otherwise the runs are too tame to prove
-   * anything.
+   * Names of the coverage counters for rare code paths. Each must be nonzero after about two hundred seeds, or the runs are too tame to
+   * prove anything.
    */
   readonly rarePaths: readonly string[];
-  /** Makes the plan of this scenario from the plan that a seed has drawn. */
+  /** Adapts the random plan that was generated from the seed to this scenario. */
   readonly planFrom: (drawn: SwarmPlan) => SwarmPlan;
   readonly play: (run: ScenarioRun) => Promise<ScenarioReport>;
 }
@@ -21,13 +21,13 @@ export interface Scenario {
 export interface ScenarioRun {
   readonly world: World;
   readonly plan: SwarmPlan;
-  /** Opens stores with the sizes of the plan. */
+  /** Opens a store with the size limits that `plan` specifies. */
   readonly openStore: OpenStore;
-  /** Filled by the scenario. */
+  /** The history in which the scenario records its client operations. */
   readonly history: History;
 }
 
-/** The violations that a run found, and the numbers of its operations and faults. */
+/** The result of a run: the violations found, and the operation and fault counts. */
 export interface ScenarioReport {
   readonly broken: readonly Violation[];
   readonly operations: number;

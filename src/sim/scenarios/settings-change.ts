@@ -1,9 +1,10 @@
 /**
- * Scenario: a cluster-wide setting changes repeatedly while clients write: whether a key keeps siblings (`clients/changing-key.ts`).
+ * Scenario: a cluster-wide setting changes repeatedly while clients write. The setting determines whether a key keeps siblings
+ * (`clients/changing-key.ts`).
  *
- * At first the setting is in the nodes files. The files are changed once while all nodes are stopped, perhaps while the replicas are out of
- * sync. Then operators change the setting through any node, while nodes crash, lose disks, are cut off or upgraded, members join, and
- * partitions move.
+ * At first the setting comes from each node's configuration (its nodes file). In half of the runs these files are changed once while all
+ * nodes are stopped, possibly with the replicas out of sync. Then operators change the setting through any node. Meanwhile nodes crash,
+ * lose disks, are isolated or are upgraded. New members also join, and partitions move.
  */
 
 import type { History } from '../clients/history.ts';
@@ -61,7 +62,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   await world.sleep(mendMicros);
   cluster.failedStarts.length = 0;
   if (random.below(2) === 0) {
-    // The faults have kept nodes down, so some replicas lack the latest writes now.
+    // Some replicas lack the latest writes at this point, because the faults kept their nodes down.
     cluster.powerLoss('lose');
     cluster.changeMembers(members, rules.siblings);
     await cluster.startAll(startWithinMicros);
@@ -92,7 +93,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** Changes the setting through any node. */
+/** A simulated operator who changes the setting through random nodes. */
 class Operator {
   isStopped = false;
   readonly #world: World;
@@ -113,13 +114,13 @@ class Operator {
   async run(): Promise<void> {
     while (!this.isStopped) {
       await this.#world.sleep(this.#random.between(changePauseMicros.min, changePauseMicros.max));
-      // A node that has lost its disk can't hand over its records.
+      // Move partitions only if no node may lose its disk (`frailNodes`), since such a node could not hand over its records.
       if (this.#plan.frailNodes === 0 && this.#random.below(5) === 0) await this.#move();
       else await this.#set(this.#random.below(2) === 0 ? 'plain' : 'siblings');
     }
   }
 
-  /** Lets a member join, or changes a member's weight, which moves partitions. */
+  /** Moves partitions by changing a member's weight, and sometimes by adding a member. */
   async #move(): Promise<void> {
     const { nodes } = this.#cluster;
     await this.#client.call(this.#random.pick(nodes), async ({ members }) => {
@@ -141,7 +142,7 @@ class Operator {
     });
   }
 
-  /** Starts the nodes of known members that have no machine yet. */
+  /** Creates and starts a simulated node for each member that has joined but has no node yet. */
   startJoined(): void {
     for (const { api } of this.#cluster.nodes) {
       for (const { id, weight, zone } of api?.members.record.members ?? []) {
@@ -151,7 +152,7 @@ class Operator {
     }
   }
 
-  /** Switches siblings on for the final check, and waits until all nodes know it. Resolves to a message for each problem. */
+  /** Enables siblings for the final check, and waits until all nodes have the new setting. Resolves to a message for each problem. */
   async finish(): Promise<readonly string[]> {
     const isStill = (): boolean => {
       this.startJoined();
@@ -174,9 +175,9 @@ class Operator {
 
   async #set(rule: keyof typeof rules): Promise<boolean> {
     const node = this.#random.pick(this.#cluster.nodes);
-    this.#world.narrator?.tell(`an operator at ${node.id} wants ${rule}`);
+    this.#world.narrator?.tell(`an operator at ${node.id} requests that the setting be changed to ${rule}`);
     const outcome = await this.#client.call(node, async ({ members }) => {
-      // There may be no quorum now, or some members may not support the compatibility level yet.
+      // This may fail because there is no quorum, or because some members do not yet support the required compatibility level.
       const record = await members.set(rules[rule]).catch(() => undefined);
       return { kind: record === undefined ? 'refused' : 'stored' };
     });

@@ -1,7 +1,7 @@
 /**
- * Scenario: concurrent writers of one key that keeps siblings (`clients/sibling-writers.ts`), while nodes crash, lose their disks or are
- * cut off, clocks jump by hours, and the tombstone GC watermark advances. For comparison, other clients add to a set under a
- * last-write-wins key, and the lost additions are counted.
+ * Scenario: clients write concurrently to one key that keeps siblings (`clients/sibling-writers.ts`). Meanwhile nodes crash, lose their
+ * disks or are isolated, clocks jump by hours, and the tombstone GC watermark advances. For comparison, the clients also add to a set that
+ * is stored under a last-write-wins key, and the lost additions are counted.
  */
 
 import { SiblingWrites, type SiblingRun } from '../clients/sibling-writers.ts';
@@ -24,7 +24,7 @@ const stepsOfClient = 25;
 export const siblings: Scenario = { name: 'siblings', rarePaths, planFrom: withSiblings, play };
 
 /**
- * Adjusts the drawn plan: the tombstone GC watermark advances fast, clocks may jump by hours, and as many disks may lose data as the
+ * Adjusts the seed's plan: the tombstone GC watermark advances fast, clocks may jump by hours, and as many disks may lose data as the
  * quorums tolerate.
  */
 function withSiblings(plan: SwarmPlan): SwarmPlan {
@@ -68,7 +68,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** A set under a plain key. Its clients read, change and write it without any concurrency control. */
+/** A set stored under a last-write-wins key. Clients update it by read-modify-write, without any concurrency control. */
 class PlainSet {
   /** Additions that were acknowledged. */
   readonly added = new Set<number>();

@@ -1,6 +1,6 @@
 /**
- * Scenario: disks of a fixed, small size fill up. Clients write until every value is refused, and then delete nearly all values, while
- * nodes crash. The nodes must accept values again without help, and keep all acknowledged values.
+ * Scenario: small, fixed-size disks fill up. While nodes crash, clients write until all writes are refused, and then delete nearly all
+ * values. The nodes must accept writes again without operator intervention, and must not lose any acknowledged value.
  */
 
 import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
@@ -20,14 +20,14 @@ import { brokenBy, startWithinMicros, workUnderFaults, type StageWithClients } f
 const rarePaths = ['log log.full', 'log log.writable', 'store.compacted'];
 
 const segmentBytesMax = 8_192;
-/** Free space beyond the files that nodes write at startup. */
+/** Free space on each disk once its node has started. */
 const roomBytes = 8 * segmentBytesMax;
 const valueBytes = 1_000;
 const keysKept = 5;
-/** Number of consecutive refusals after which the disks count as full, if a node also reports a full disk. */
+/** The disks count as full after this many consecutive refused writes, provided that some node also reports a full disk. */
 const refusalsMax = 6;
 const valuesMax = 300;
-/** Minimum pause between faults of one kind: with more faults hardly any value would be stored. */
+/** Minimum pause between faults of the same kind. With more frequent faults, hardly any write would succeed. */
 const faultPauseMicrosMin = 3_000_000;
 const attemptsMax = 200;
 const attemptPauseMicros = 250_000;
@@ -48,7 +48,7 @@ function withSmallDisks(plan: SwarmPlan): SwarmPlan {
     frailNodes: 0,
     faults: {
       ...faults,
-      // These faults are off: undoing them would enlarge the disks, or take hours.
+      // These faults are disabled, because undoing them would lift the disk size limit or take hours of simulated time.
       fullDisks: false,
       diskErrors: false,
       readErrors: false,
@@ -79,21 +79,24 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   if (!(await cluster.startAll(startWithinMicros)))
     troubles.push('a node did not start', ...cluster.failedStarts);
   const stateOf = ({ store }: SimNode): string => `${store?.status().state}, doubt ${store?.status().doubt}`;
-  // A node whose disk was full from the start has not run anti-entropy yet, so it is still in `doubt`: its "not found" does not count
-  // toward a read quorum.
+  // Also wait for `doubt` to clear. A node whose disk filled up right after startup has not run anti-entropy yet, and until it has, its
+  // "not found" does not count toward a read quorum.
   const isFree = (): boolean => cluster.nodes.every((node) => stateOf(node) === 'open, doubt false');
   if (!(await cluster.waitUntil(isFree, freeWithinMicros))) {
     const states = cluster.nodes.map((node) => `${node.id} is ${stateOf(node)}`);
-    troubles.push(`after ${count} values and their deletes ${states.join(', ')}`);
+    troubles.push(
+      `the nodes did not recover after ${count} values were written and nearly all deleted: ${states.join(', ')}`,
+    );
   }
   // `count` includes writes that reached no disk because of faults, so it can exceed the capacity.
   const capacity = (roomBytes * plan.nodes) / (plan.quorum.n * valueBytes);
   const fitted = Math.floor(Math.min(count, capacity));
-  // The tombstones still take some space.
+  // Expect only a third as many values to fit again, because the tombstones still occupy space.
   const wanted = Math.floor(fitted / 3);
   const again = await writer.fill('again', wanted);
-  if (again < wanted) troubles.push(`${again} values fit where ${fitted} did before`);
-  // Lift the limit, because a disk may be full again and a read may need to write its result back to other replicas.
+  if (again < wanted)
+    troubles.push(`only ${again} values fit after the deletes, although ${fitted} fit originally`);
+  // Lift the size limit before the final reads. A disk may be full again, and a read may need to write its result back to other replicas.
   for (const { disk } of cluster.nodes) disk.capacityBytes = Number.POSITIVE_INFINITY;
   await cluster.waitUntil(isFree, freeWithinMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
@@ -115,7 +118,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** One client that writes through any node. */
+/** A client that sends each write to a random node. */
 class Writer {
   readonly #world: World;
   readonly #cluster: SimCluster;
@@ -129,7 +132,7 @@ class Writer {
     this.#client = new SimClient({ ...options, random: this.#random.fork('travel') });
   }
 
-  /** Writes values until the disks are full, or there are `countMax`. Returns the number of used keys. */
+  /** Writes values to new keys until the disks are full, or `countMax` keys have been tried. Returns the number of keys tried. */
   async fill(name: string, countMax = valuesMax): Promise<number> {
     const isFull = (): boolean => this.#cluster.nodes.some(({ store }) => store?.status().state === 'full');
     let refused = 0;

@@ -1,7 +1,7 @@
 /**
- * A forced failover: the region `us` takes over lists from `eu`, while `eu` is cut off but still running. Afterwards `us` must keep all
- * updates that it has executed. Clients of `eu` also write pairs of keys in transactions, and `us` must never apply such a transaction to
- * only one of its keys.
+ * A forced failover: the region `us` becomes the home region of the list keys, while their former home region `eu` is unreachable but still
+ * running. Afterwards `us` must not lose any update that it has executed. Clients of `eu` also write a pair of keys in transactions, and
+ * `us` must never apply such a transaction to only one of the keys.
  */
 
 import type { ListOperation } from '../checkers/changes-form-one-line.ts';
@@ -25,8 +25,8 @@ export class TakenHome {
   readonly #random: SimRandom;
   readonly #client: SimClient;
   /**
-   * The ids of the transactions on the pair. Transactions pause just before the partition, which could otherwise strike when only one key
-   * of a transaction has been replicated.
+   * The ids of the transactions on the key pair. Transactions are paused just before the network partition, so that it cannot start when
+   * only one key of a transaction has been replicated.
    */
   readonly #steps: number[] = [];
   #areStepsResting = false;
@@ -39,7 +39,7 @@ export class TakenHome {
     this.#client = new SimClient({ ...run, random: this.#random.fork('travel') });
   }
 
-  /** Waits until `us` has all records that it owns: only then can it become a home region. */
+  /** Waits for the initial replication to `us`, which cannot become a home region before that. */
   async untilFilled(): Promise<void> {
     const { eu, us } = this.#stage;
     const isFilled = ({ api }: SimNode): boolean => {
@@ -67,7 +67,7 @@ export class TakenHome {
     }
   }
 
-  /** Adds an id to the list under each key, in one transaction; resolves to the lists, or undefined without an answer. */
+  /** Appends an id to the list under each key, in one transaction. Resolves to the new lists, or to undefined if it is not acknowledged. */
   async #append(
     node: SimNode,
     id: number,
@@ -121,13 +121,13 @@ export class TakenHome {
     this.#stage.mend();
   }
 
-  /** Checks the last version of each list, once both regions are quiescent. */
+  /** Checks the final version of each list. Call it once both regions are quiescent. */
   async judge(operations: readonly ListOperation[], decidedByUs: ReadonlySet<number>): Promise<Violation[]> {
     const lists = new Map(operations.flatMap(({ key, shown }) => (shown ? [[key, shown.list]] : [])));
     const lost = operations.filter(({ id, key }) => decidedByUs.has(id) && !lists.get(key)?.includes(id));
     return [
       ...lost.map(({ id, key }) => {
-        const message = `region us applied #${id}, but the final list is [${lists.get(key)?.join(' ')}]`;
+        const message = `region us applied update #${id}, but the final list is [${lists.get(key)?.join(' ')}]`;
         return { guarantee: 'taken-homes-lose-nothing', key, message };
       }),
       ...(await this.#halves()).map((message) => {
@@ -136,10 +136,10 @@ export class TakenHome {
     ];
   }
 
-  /** Finds partly applied transactions. One more transaction returns both lists of the pair. */
+  /** Finds partly applied transactions. It runs one more transaction to read both lists of the pair atomically. */
   async #halves(): Promise<string[]> {
     const { eu, us } = this.#stage;
-    // Without enough nodes, the failover to `us` may have failed.
+    // The failover to `us` may have failed because too few nodes were up.
     const { nodes } = this.#isTaken ? us : eu;
     for (let tries = 0; tries < triesMax; tries++) {
       const [one, other] = (await this.#append(this.#random.pick(nodes), 0, pair)) ?? [];
@@ -149,7 +149,7 @@ export class TakenHome {
       }
       await this.#run.world.sleep(triedAgainMicros);
     }
-    return ['the pair can no longer be updated'];
+    return ['the key pair can no longer be updated'];
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The shared setup of scenarios with two regions: clusters `eu` and `us` of one plan, with round trips of 20 to 150 ms between them. Faults
- * are injected in both while clients work, and the regions are partitioned from each other, sometimes for minutes.
+ * The shared setup of scenarios with two regions: identically configured clusters `eu` and `us`, with a round-trip time of 20 to 150 ms
+ * between them. Faults are injected in both while clients run, and the regions are partitioned from each other, sometimes for minutes.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -26,7 +26,7 @@ export class TwoRegions {
   readonly eu: SimCluster;
   readonly us: SimCluster;
   readonly random: SimRandom;
-  /** Mixed writes in `eu`. */
+  /** The mixed workload (blind writes, atomic updates and reads on shared keys), which runs in `eu`. */
   readonly mixed: MixedLoad;
   readonly #world: World;
   readonly #plan: SwarmPlan;
@@ -48,7 +48,7 @@ export class TwoRegions {
     return [this.eu.nodes.map(({ id }) => id), this.us.nodes.map(({ id }) => id)];
   }
 
-  /** Starts both clusters, and makes the empty cluster a follower of the other cluster. Resolves to a message for each problem. */
+  /** Starts both clusters, and makes `follower`, which must be empty, follow `home`. Resolves to a message for each problem. */
   async meet(home = this.eu, follower = this.us): Promise<string[]> {
     const [world, { network }] = [this.#world, this.eu];
     const fromMs = this.random.between(10, 40);
@@ -56,7 +56,7 @@ export class TwoRegions {
     farApart(network, ...this.#sides, way);
     for (const cluster of [home, follower]) await cluster.startAll(startWithinMicros);
     const { conditions } = network;
-    // The new region must prove that it has no keys, and may need all owners of each partition for that.
+    // Suspend network faults. The new region must prove that it has no keys, which may need a reply from every replica of each partition.
     network.conditions = healthyLink;
     const deadline = world.scheduler.nowMicros + meetWithinMicros;
     try {
@@ -64,7 +64,7 @@ export class TwoRegions {
         const names = home === this.eu ? (['eu', 'us'] as const) : (['us', 'eu'] as const);
         const problem = await meet(home, follower, names).then(() => undefined, errorMessageOf);
         if (problem === undefined) return [];
-        if (world.scheduler.nowMicros >= deadline) return [`the regions could not be joined: ${problem}`];
+        if (world.scheduler.nowMicros >= deadline) return [`the regions could not be linked: ${problem}`];
         await world.sleep(meetAgainMicros);
       }
     } finally {
@@ -104,7 +104,7 @@ export class TwoRegions {
     }
   }
 
-  /** Cuts the regions off from each other. */
+  /** Partitions the network between the two regions. */
   cut(how: 'drop' | 'hold' = 'drop'): void {
     this.#world.note('the regions are cut off from each other');
     this.eu.network.partition(...this.#sides, how);

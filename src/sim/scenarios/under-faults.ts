@@ -8,7 +8,7 @@ import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 
-/** Maximum startup time of a node that has to wait for others. */
+/** Maximum startup time of a node, including any wait for other nodes. */
 export const startWithinMicros = 30_000_000;
 /** How long to wait after the last fault, so that any node that was starting on a failing disk has reported its failure. */
 export const mendMicros = 2_000_000;
@@ -19,7 +19,10 @@ export interface Stage {
   readonly plan: SwarmPlan;
 }
 
-/** A `Stage` (the world, cluster and plan of a run) with clients, which record their operations in `history` and draw from `random`. */
+/**
+ * A `Stage` (the world, cluster and plan of a run) with clients. The clients record their operations in `history`, and use `random` for
+ * their random choices.
+ */
 export interface StageWithClients extends Stage {
   readonly history: History;
   readonly random: SimRandom;
@@ -39,7 +42,7 @@ export async function workUnderFaults(stage: Stage, work: () => Promise<unknown>
   const { world, cluster, plan } = stage;
   const faults = await whileFaultsStrike(stage, work);
   await world.sleep(mendMicros);
-  // Anti-entropy skips versions whose timestamps are in the future.
+  // Let time catch up with clocks that jumped ahead, because anti-entropy skips versions whose timestamps are in the future.
   if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) letHoursPass(world, cluster);
   cluster.failedStarts.length = 0;
   return faults;
@@ -50,7 +53,10 @@ export function brokenBy(guarantee: string, troubles: readonly string[]): Violat
   return troubles.map((message) => ({ guarantee, key: undefined, message }));
 }
 
-/** Keeps all nodes off for longer than any clock was ahead, so that timestamps from the future lie in the past when they start. */
+/**
+ * Kills all nodes and advances their clocks by more than the largest clock jump, so that no stored timestamp is in the future when they
+ * restart.
+ */
 export function letHoursPass(world: World, cluster: SimCluster): void {
   world.narrator?.tell('all nodes are off for some hours');
   for (const node of cluster.nodes) {

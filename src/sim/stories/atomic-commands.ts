@@ -1,6 +1,6 @@
 /**
- * The commands of stories (scripted failure scenarios) that are atomic updates: `add`, `cas` and `lock`. Each runs by consensus among the
- * key's replicas, like a request of a real client.
+ * The atomic update commands of stories (scripted failure scenarios): `add`, `cas` and `lock`. Each runs by consensus among the key's
+ * replicas, like a request from a real client.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -8,13 +8,13 @@ import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
 
-/** The change function: computes the update and the reply from the current value. */
+/** Computes the update and the reply from the key's current value. */
 export type AtomicCommand = (
   held: string | undefined,
   time: TimeBounds,
 ) => { readonly change: Change; readonly answer: string };
 
-/** A lock expires after this time, since its holder may die. */
+/** The time to live of a lock. Locks expire because their holder may die. */
 const lockMs = 10_000;
 
 const keep: Change = { kind: 'keep' };
@@ -24,7 +24,8 @@ export function adding(by: number, least: number | undefined): AtomicCommand {
   return (held = '0') => {
     const sum = Number(held) + by;
     if (!Number.isSafeInteger(sum)) throw new StoreError('NOT_A_NUMBER', `${held} is not an integer`);
-    if (least !== undefined && sum < least) return { change: keep, answer: `refused: ${sum} would be left` };
+    if (least !== undefined && sum < least)
+      return { change: keep, answer: `refused: the result would be ${sum}` };
     return { change: put(String(sum)), answer: String(sum) };
   };
 }
@@ -34,15 +35,15 @@ export function replacing(expected: string, value: string): AtomicCommand {
   return (held) =>
     held === expected
       ? { change: put(value), answer: 'stored' }
-      : { change: keep, answer: `refused: there is ${held ?? 'nothing'}` };
+      : { change: keep, answer: `refused: the key holds ${held ?? 'nothing'}` };
 }
 
-/** Takes a lock, unless another holder has it. */
+/** Acquires a lock, unless another client holds it. */
 export function locking(holder: string): AtomicCommand {
   return (held, time) =>
     held === undefined || held === holder
-      ? { change: put(holder, ttlStartMs(time) + lockMs), answer: `${holder} has it` }
-      : { change: keep, answer: `refused: ${held} has it` };
+      ? { change: put(holder, ttlStartMs(time) + lockMs), answer: `${holder} holds the lock` }
+      : { change: keep, answer: `refused: ${held} holds the lock` };
 }
 
 /** Runs a command as an atomic update. Resolves to the reply for its client. */
@@ -55,7 +56,7 @@ export async function agree(api: NodeApi, key: Uint8Array, command: AtomicComman
     case 'done':
       return outcome.answer;
     case 'repeated':
-      throw new StoreError('INTERNAL', 'no step of a story is sent twice');
+      throw new StoreError('INTERNAL', 'a story command must not be sent twice');
     case 'unknown':
       return `unknown, ${outcome.code}: ${outcome.message}`;
     case 'refused':

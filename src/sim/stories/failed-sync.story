@@ -18,7 +18,7 @@ running
 get n1 cart/1
     pears
 hints
-    n1 keeps 1 for n3
+    n1 has 1 hint for n3
 disk n3 well
 start n3
 sleep 10s

@@ -10,7 +10,7 @@ put n1 cart/1 apples
     stored
 sleep 1s
 hints
-    n1 keeps 1 for n3
+    n1 has 1 hint for n3
 held cart/1
     n1: apples
     n2: apples
@@ -21,7 +21,7 @@ held cart/1
 kill n1
 start n1
 hints
-    n1 keeps 1 for n3
+    n1 has 1 hint for n3
 
 start n3
 sleep 5s

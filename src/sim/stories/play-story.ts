@@ -1,8 +1,8 @@
 /**
- * Plays a story (a scripted failure scenario whose file also holds the expected output) on a simulated cluster of real nodes and records
- * the answer to every command.
+ * Runs a story on a simulated cluster of real nodes, and records the output of every command. A story is a scripted failure scenario whose
+ * file also contains the expected output.
  *
- * One story is one run from one seed, so the text is the same each time. Call it from a macrotask.
+ * A story runs deterministically from one seed, so its output is the same each time. Call `playStory` from a macrotask.
  */
 
 import { runWorld } from '../kernel/simulation.ts';
@@ -16,7 +16,7 @@ export interface PlayedStory {
   readonly traceHash: string;
 }
 
-/** Throws for an unknown or invalid command. */
+/** Runs a story. Throws for an unknown or invalid command. */
 export function playStory(text: string, seed = storySeed): PlayedStory {
   const lines = parseStory(text);
   const commands = lines.filter((line) => line.kind === 'command').map((line) => line.text);

@@ -19,8 +19,8 @@ held cart/1
     n4: (down)
     n5: apples
 hints
-    n1 keeps 1 for n4
-    n2 keeps 1 for n3
+    n1 has 1 hint for n4
+    n2 has 1 hint for n3
 get n2 cart/1
     apples
 

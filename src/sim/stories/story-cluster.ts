@@ -18,9 +18,9 @@ const second = 1_000_000;
 const startMicrosMax = 10 * second;
 const acquaintanceMicros = 2 * second;
 const partitionsPerNodeMin = 4;
-/** Travel time of a message to another region. */
+/** One-way latency between the regions. */
 export const farMs = 40;
-/** Longest time for the initial replication to a new region. */
+/** Timeout for the initial replication to a new region. */
 const fillMicrosMax = 30 * second;
 
 /** The name of the first region, in stories with two regions. */
@@ -36,11 +36,11 @@ export interface StoryClusterShape {
 
 export class StoryCluster {
   readonly world: World;
-  /** The disks that `snapshot-disk` remembered. */
+  /** The disk snapshots taken by the `snapshot-disk` command. */
   readonly diskSnapshots = new Map<NodeId, DiskSnapshot>();
   #cluster: SimCluster | undefined;
   #config: Partial<SharedConfig> = {};
-  /** The region that follows the first one. */
+  /** The second region, which replicates from the first. */
   #follower: SimCluster | undefined;
   #followerName = '';
 
@@ -58,10 +58,11 @@ export class StoryCluster {
     await this.startAll();
   }
 
-  /** Creates a follower region far away, with the same number of nodes. In a region `us` their names are us1, us2, … */
+  /** Creates a distant follower region with the same number of nodes. If `name` is `us`, its nodes are called us1, us2, … */
   async addRegion(name: string): Promise<void> {
     const home = this.simulated;
-    if (this.#follower !== undefined) throw new StoreError('BAD_REQUEST', 'there are two regions already');
+    if (this.#follower !== undefined)
+      throw new StoreError('BAD_REQUEST', 'a story can have at most two regions');
     const { network, nodes } = home;
     const names = nodes.map((_, index) => `${name}${index + 1}`);
     const follower = ordinaryCluster(this.world, { names, network, config: this.#config });
@@ -71,11 +72,11 @@ export class StoryCluster {
     this.#followerName = name;
     await this.start(follower.nodes);
     await meet(home, follower, [firstRegion, name]);
-    // Wait for the initial replication: until then, a key that is missing in the new region may still exist.
+    // Wait for the initial replication. Until it finishes, the new region cannot tell an absent key from a key that has not arrived yet.
     const isFilled = (): boolean =>
       follower.nodes.every(({ api }) => api?.antiEntropy().doubted === undefined && api?.readiness().ready);
     if (!(await home.waitUntil(isFilled, fillMicrosMax)))
-      throw new StoreError('INTERNAL', `${name} stays empty`);
+      throw new StoreError('INTERNAL', `the initial replication to region ${name} timed out`);
   }
 
   get isCreated(): boolean {
@@ -83,11 +84,12 @@ export class StoryCluster {
   }
 
   get simulated(): SimCluster {
-    if (this.#cluster === undefined) throw new StoreError('BAD_REQUEST', 'a story starts with "cluster"');
+    if (this.#cluster === undefined)
+      throw new StoreError('BAD_REQUEST', 'a story must start with the "cluster" command');
     return this.#cluster;
   }
 
-  /** The clusters of all regions, by their names. */
+  /** The name and cluster of each region. */
   get regions(): readonly (readonly [name: string, cluster: SimCluster])[] {
     const home = [firstRegion, this.simulated] as const;
     return this.#follower === undefined ? [home] : [home, [this.#followerName, this.#follower]];
@@ -103,7 +105,7 @@ export class StoryCluster {
     return node;
   }
 
-  /** The named nodes, or all for `all`. */
+  /** The nodes with these ids. The single id `all` selects every node. */
   nodesNamed(ids: readonly string[]): readonly SimNode[] {
     return ids.length === 1 && ids[0] === 'all' ? this.nodes : ids.map((id) => this.node(id));
   }
@@ -114,7 +116,7 @@ export class StoryCluster {
     return api;
   }
 
-  /** Starts the nodes that are down, and gives all nodes time to hear of each other. */
+  /** Starts any of the given nodes that are down, and then gives all nodes time to connect to each other. */
   async start(nodes: readonly SimNode[]): Promise<void> {
     for (const node of nodes) this.#clusterOf(node).start(node);
     const serve = (): boolean => nodes.every((node) => node.isServing);

@@ -2,8 +2,8 @@
  * The commands of stories (scripted failure scenarios, tested against their recorded output). Each command takes its arguments and returns
  * its output lines.
  *
- * Answers show facts that a client or an operator could see, but no durations and no order of messages. So a story's output changes only if
- * the behaviour does.
+ * The output shows facts that a client or an operator could observe, but neither durations nor the order of messages. So a story's output
+ * changes only if the behaviour does.
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -15,19 +15,19 @@ import { firstRegion, type StoryCluster } from './story-cluster.ts';
 import { problemOfWords, wordsOf } from './story-script.ts';
 
 type Lines = readonly string[];
-/** Resolves to the lines to show, if there are any. */
+/** Runs a command, and returns its output lines, if any. */
 type StoryCommand = (cluster: StoryCluster, words: Lines) => Promise<Lines | void> | Lines | void;
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, min: 60_000, h: 3_600_000 };
 
-/** The same limit as in other simulations; more nodes would not fit on the playground's page. */
+/** Maximum cluster size, as in other simulations. More nodes would not fit on the playground's page. */
 const nodesMax = 9;
 /** Virtual time that passes between two updates of the playground. */
 const sleepPieceMs = 100;
-/** The client's timeout for a paused node. */
+/** How long a client waits for a paused node before it times out. */
 const giveUpAfterMs = 10_000;
 
-/** Carries out one line of a story. Throws for an unknown or invalid command. */
+/** Executes one line of a story. Throws for an unknown or invalid command. */
 export async function answerCommand(cluster: StoryCluster, command: string): Promise<readonly string[]> {
   try {
     return await answerWords(cluster, wordsOf(command));
@@ -42,7 +42,7 @@ async function answerWords(cluster: StoryCluster, all: Lines): Promise<Lines> {
   const problem = problemOfWords(all);
   if (run === undefined) {
     const known = [...storyCommands.keys()].join(', ');
-    throw new StoreError('BAD_REQUEST', `there is no such command; there are ${known}`);
+    throw new StoreError('BAD_REQUEST', `there is no such command; available commands: ${known}`);
   }
   if (problem !== undefined) throw new StoreError('BAD_REQUEST', problem);
   return (await run(cluster, words)) ?? [];
@@ -68,7 +68,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     }
     return cluster.addRegion(name);
   },
-  /** `home session/ any`: makes the keys with this prefix active-active. With the name of a region, sets their home region. */
+  /** `home session/ any`: makes the keys with this prefix active-active. A region name instead of `any` sets their home region. */
   home: async (cluster, [prefix = '', home = '']) => {
     const api = cluster.nodes.find((node) => node.isServing)?.api;
     await api?.members.regions.giveKeys(new Map([[prefix, home]]));
@@ -86,7 +86,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     const request = { key: bytesOf(key), value: bytesOf(value), ...(w === undefined ? {} : { w }) };
     return answerOf(cluster, id, (api) => api.put(request).then(describeWrite));
   },
-  /** `begin-put n1 cart/1 apples`: does not wait for the answer. */
+  /** `begin-put n1 cart/1 apples`: starts a put without waiting for the reply. */
   'begin-put': (cluster, [id, key = '', value = '']) => {
     const request = { key: bytesOf(key), value: bytesOf(value) };
     void answerOf(cluster, id, (api) => api.put(request).then(describeWrite));
@@ -111,27 +111,29 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   /** `cas n1 stock/apples 1 0`: compare and set. */
   cas: (cluster, [id, key = '', expected = '', value = '']) =>
     answerAgreed(cluster, [id, key], replacing(expected, value)),
-  /** `lock n1 lock/apples ada`: for ten seconds, unless another holder has it. */
+  /** `lock n1 lock/apples ada`: acquires the lock for `ada` for ten seconds, unless someone else holds it. */
   lock: (cluster, [id, key = '', holder = '']) => answerAgreed(cluster, [id, key], locking(holder)),
-  /** `both get n1 cart/1 | get n2 cart/1`: two steps at the same moment. */
+  /** `both get n1 cart/1 | get n2 cart/1`: runs two commands concurrently. */
   both: async (cluster, words) => {
     const bar = words.indexOf('|');
     const steps = [words.slice(0, bar), words.slice(bar + 1)];
     if (steps.some(([name]) => name === 'both'))
-      throw new StoreError('BAD_REQUEST', 'both takes exactly two steps');
+      throw new StoreError('BAD_REQUEST', '"both" takes exactly two commands and cannot be nested');
     const answers = await Promise.all(steps.map((step) => answerWords(cluster, step)));
     return answers.flatMap((lines, at) => lines.map((line) => `${steps[at]?.[1] ?? ''}: ${line}`));
   },
-  /** `held cart/1`: the copy on every node's own disk. */
+  /** `held cart/1`: shows each node's local copy of the key. */
   held: async (cluster, [key = '']) => {
     const lines: string[] = [];
     for (const node of cluster.nodes) lines.push(`${node.id}: ${await heldBy(node, key)}`);
     return lines;
   },
-  /** The nodes that keep hints, and for which owners. */
+  /** Shows how many hints each node stores, by target node. */
   hints: (cluster) => {
     const lines = cluster.nodes.flatMap(({ id, api }) =>
-      (api?.hints().targets ?? []).map(({ target, count }) => `${id} keeps ${count} for ${target}`),
+      (api?.hints().targets ?? []).map(
+        ({ target, count }) => `${id} has ${count} ${count === 1 ? 'hint' : 'hints'} for ${target}`,
+      ),
     );
     return lines.length > 0 ? lines : ['none'];
   },
@@ -148,7 +150,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   kill: (cluster, ids) => {
     for (const node of cluster.nodesNamed(ids)) node.crash({ kind: 'killed', unsynced: 'lose' });
   },
-  /** `power-loss lose|tear`: all machines at once; unsynced data is lost, or torn. */
+  /** `power-loss lose|tear`: cuts the power to all machines simultaneously. Unsynced data is lost (`lose`) or torn (`tear`). */
   'power-loss': (cluster, [fate]) => {
     if (fate !== 'lose' && fate !== 'tear') throw new StoreError('BAD_REQUEST', 'expected lose or tear');
     cluster.powerLoss(fate);
@@ -172,7 +174,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     cluster.simulated.network.partition(left ?? [], right ?? []);
   },
   heal: (cluster) => cluster.simulated.network.heal(),
-  /** `sleep 2s`: sleeps in pieces, so that the playground's many short sleeps give the same run as one long sleep. */
+  /** `sleep 2s`: sleeps in short intervals, so that one long sleep produces the same run as the playground's many short sleeps. */
   sleep: async ({ world }, [duration = '']) => {
     for (let leftMs = millisecondsOf(duration); leftMs > 0; leftMs -= sleepPieceMs) {
       await world.afterEvent();
@@ -189,15 +191,16 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     else if (state === 'well') disk.clearFaults();
     else throw new StoreError('BAD_REQUEST', 'expected full, syncs-fail or well');
   },
-  /** Remembers the durable content, for `roll-back-disk`. */
+  /** Takes a snapshot of the disk's durable content, for `roll-back-disk`. */
   'snapshot-disk': (cluster, ids) => {
     for (const node of cluster.nodesNamed(ids)) cluster.diskSnapshots.set(node.id, node.snapshotDisk());
   },
-  /** Restores the snapshot, as from a backup. */
+  /** Restores the disk from its snapshot, as if from a backup. */
   'roll-back-disk': (cluster, ids) => {
     for (const node of cluster.nodesNamed(ids)) {
       const snapshot = cluster.diskSnapshots.get(node.id);
-      if (snapshot === undefined) throw new StoreError('BAD_REQUEST', `no snapshot-disk of ${node.id}`);
+      if (snapshot === undefined)
+        throw new StoreError('BAD_REQUEST', `${node.id} has no disk snapshot; run snapshot-disk first`);
       node.rollBackDisk(snapshot);
     }
   },
@@ -206,14 +209,14 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     for (const node of cluster.nodesNamed(ids)) node.replaceDisk();
   },
   incarnation: (cluster, [id]) => [String(cluster.api(id).incarnation)],
-  /** Whether a node's "not found" counts toward a read quorum, and if not, the reason. */
+  /** Shows whether a node's "not found" counts toward a read quorum, and if not, why. */
   evidence: (cluster, [id]) => {
     const { doubt } = cluster.api(id).storage();
     return [doubt === false ? 'yes' : `no, ${doubt}`];
   },
 };
 
-/** A map, because an object would also have inherited names. */
+/** The commands by name. A `Map` avoids matching inherited object properties such as `toString`. */
 const storyCommands = new Map(Object.entries(commands));
 
 function describeWrite(outcome: WriteOutcome): readonly string[] {
@@ -248,8 +251,8 @@ async function heldBy(node: SimNode, key: string): Promise<string> {
 }
 
 /**
- * The answer of a node to a client, or a line that says why there is none: the node died first, or is paused. If the node is paused, the
- * client times out and the request is never executed.
+ * Sends a client request to a node. Resolves to the reply, or to a line that explains why there is none: the node died before replying, or
+ * is paused. If the node is paused, the client times out and the request is never executed.
  */
 function answerOf(
   cluster: StoryCluster,
@@ -284,7 +287,7 @@ function numberWithin(name: string, value: number | undefined, max: number): num
   throw new StoreError('BAD_REQUEST', `${name} must be an integer from 1 to ${max}`);
 }
 
-/** Words like `w=2`. */
+/** Parses arguments such as `w=2`. */
 function numbersOf(words: readonly string[]): Partial<Record<'n' | 'r' | 'w' | 'least', number>> {
   return Object.fromEntries(
     words
@@ -294,7 +297,7 @@ function numbersOf(words: readonly string[]): Partial<Record<'n' | 'r' | 'w' | '
   );
 }
 
-/** Texts like `+1h`, `-200ms` or `2s`. */
+/** Parses a duration such as `+1h`, `-200ms` or `2s`. */
 function millisecondsOf(text: string): number {
   const [, count = '', unit = ''] = /^([+-]?\d+)(ms|s|min|h)$/.exec(text) ?? [];
   const factor = unitMs[unit];

@@ -4,12 +4,12 @@
  *
  *   # Why this happens.        prose; empty lines are kept too
  *   put n1 cart/1 apples       a command
- *       stored                 its output, indented by four blanks
+ *       stored                 its output, indented by four spaces
  *
- * A word with blanks is a JSON string: put n1 cart/1 "two apples".
+ * An argument that contains spaces is written as a JSON string: put n1 cart/1 "two apples".
  *
- * The form follows the test scripts of etcd's raft and of toydb. The whole file is the expectation: a test
- * plays the story, renders it again and compares the two texts.
+ * The format follows the test scripts of etcd's raft and of toydb. The whole file is the expected result: a test runs the story, renders it
+ * again and compares the two texts.
  */
 
 /** A line of prose or a command, as opposed to a line of output. */
@@ -23,10 +23,7 @@ export const storySeed = 7;
 
 const indent = '    ';
 
-/**
- * Each command with an example of its words. Words in brackets may be left out, and `…` stands for more
- * nodes.
- */
+/** A usage example for each command. Arguments in brackets are optional, and `…` allows any number of further arguments. */
 const forms = [
   'cluster 3 [n=3] [r=2] [w=2] [strict]',
   'region us',
@@ -63,7 +60,7 @@ const forms = [
 ];
 const formOf = new Map(forms.map((form) => [form.split(' ', 1)[0], form]));
 
-/** The lines of a story without the recorded answers. */
+/** Parses a story into prose and command lines, and drops the recorded output. */
 export function parseStory(text: string): StoryLine[] {
   return text
     .trimEnd()
@@ -72,7 +69,7 @@ export function parseStory(text: string): StoryLine[] {
     .map((line) => ({ kind: line === '' || line.startsWith('#') ? 'prose' : 'command', text: line }));
 }
 
-/** The story's text with the output of each command, in their order. */
+/** Renders a story's text, with each command followed by its output. */
 export function renderStory(lines: readonly StoryLine[], outputs: readonly (readonly string[])[]): string {
   let next = 0;
   const rendered = lines.flatMap(({ kind, text }) =>
@@ -81,7 +78,7 @@ export function renderStory(lines: readonly StoryLine[], outputs: readonly (read
   return `${rendered.join('\n')}\n`;
 }
 
-/** The words of a command. */
+/** Splits a command line into its name and arguments. */
 export function wordsOf(command: string): string[] {
   return Array.from(command.matchAll(/"(?:[^"\\]|\\.)*"(?= |$)|\S+/g), ([word]) => {
     if (!word.startsWith('"')) return word;
@@ -94,7 +91,7 @@ export function wordsOf(command: string): string[] {
   });
 }
 
-/** The error in the arguments of a command; undefined if they are valid, or if there is no such command. */
+/** Validates the arguments of a command. Returns an error message, or undefined if they are valid or the command is unknown. */
 export function problemOfWords([name, ...words]: readonly string[]): string | undefined {
   const form = formOf.get(name);
   if (form === undefined) return undefined;
@@ -107,19 +104,19 @@ export function problemOfWords([name, ...words]: readonly string[]): string | un
   const optional = new Set(
     parts.filter((part) => part.startsWith('[')).map((part) => kindOf(part.slice(1, -1))),
   );
-  // Each optional word may occur once.
+  // Each optional argument may occur at most once.
   const unknown = words.slice(needed.length).find((word) => !optional.delete(kindOf(word)));
   return unknown === undefined
     ? undefined
     : `${name} does not accept the argument ${unknown}; usage: ${form}`;
 }
 
-/** `w=` for a word like `w=2`; other words stay unchanged. */
+/** Returns `w=` for an argument such as `w=2`. An argument without `=` is returned unchanged. */
 function kindOf(word: string): string {
   return word.slice(0, word.indexOf('=') + 1 || undefined);
 }
 
-/** Writes a command that has these words, in one line. */
+/** Joins a command name and its arguments into one line, quoting them where necessary. */
 export function commandOf(...words: readonly string[]): string {
   return words.map((word) => (/^[^\s"\p{Cc}\p{Cs}]+$/u.test(word) ? word : quoted(word))).join(' ');
 }

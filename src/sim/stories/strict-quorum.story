@@ -18,8 +18,8 @@ get n1 cart/1
     unavailable, QUORUM_NOT_MET: 1 of 2 answered
 sleep 1s
 hints
-    n1 keeps 1 for n4
-    n2 keeps 1 for n3
+    n1 has 1 hint for n4
+    n2 has 1 hint for n3
 
 start n3 n4
 sleep 10s

@@ -21,7 +21,7 @@ both put n1 stock/apples 0 | put n3 stock/apples 0
 put n2 stock/apples 1
     stored
 both cas n1 stock/apples 1 0 | cas n3 stock/apples 1 0
-    n1: refused: there is 0
+    n1: refused: the key holds 0
     n3: stored
 
 # An atomic decrement is simpler: subtract one, unless the stock would fall below zero.
@@ -30,15 +30,15 @@ add n2 stock/apples 1
     1
 both add n1 stock/apples -1 least=0 | add n3 stock/apples -1 least=0
     n1: 0
-    n3: refused: -1 would be left
+    n3: refused: the result would be -1
 get n2 stock/apples
     0
 
 # A client that needs several requests takes a lock first. The lock expires automatically, in case its holder dies.
 
 both lock n1 lock/apples ada | lock n3 lock/apples linus
-    n1: refused: linus has it
-    n3: linus has it
+    n1: refused: linus holds the lock
+    n3: linus holds the lock
 
 # With one owner left there is no majority, so atomic updates are refused.
 

@@ -5,17 +5,17 @@
  * Purged versions are called "forgotten". A node "vouches" for a partition if it has lost no acknowledged write there, so that its "not
  * found" is authoritative.
  *
- * A floor never decreases, because old disks of other nodes may hold forgotten versions for ever. An empty region that begins to
- * follow another region starts without floors. All floors are in one small file, which is replaced as a whole. If the file is
- * corrupt, the store starts without floors, and has lost track of forgotten versions. Its "not found" is then not authoritative
- * until it has been compared with other replicas, which have the same floors.
+ * A floor never decreases, because an old disk of another node could bring back purged versions at any time. An empty region that begins to
+ * follow another region starts without floors. All floors are in one small file, which is replaced as a whole. If the file is corrupt, the
+ * store starts without floors, and cannot tell which versions were purged. It is then not authoritative until it has been compared with
+ * other replicas, which have the same floors.
  *
  *   floors   0  u32  magic "MDSF"
  *            4  u16  format, 1
  *            6  u16  zero
- *            8  u32  partitions
- *           12       u48 floor in wall ms, for each partition
- *         last  u32  CRC-32 of all before it
+ *            8  u32  number of partitions
+ *           12       u48 floor in wall-clock ms, for each partition
+ *         last  u32  CRC-32 of all preceding bytes
  */
 
 import { readUint32, readUint48, writeUint16, writeUint32, writeUint48 } from '../../core/bytes.ts';
@@ -29,7 +29,7 @@ import type { MergePath } from '../store.ts';
 import { publishVitalFile } from '../node-files/publish-file.ts';
 import type { Quarantine } from '../recovery/quarantine.ts';
 
-/** A floor to raise. */
+/** A new floor for one partition. */
 export interface FloorRaise {
   readonly partition: number;
   readonly floorMs: number;
@@ -41,7 +41,7 @@ const headerBytes = 12;
 
 export class StabilityFloors {
   readonly #floors: Float64Array;
-  /** 1 for each partition that the node does not vouch for. */
+  /** One flag per partition: 1 if the node does not vouch for it. */
   readonly #doubted: Uint8Array;
 
   constructor(options: { readonly partitions: number }) {
@@ -74,7 +74,7 @@ export class StabilityFloors {
     this.#doubted[partition] = isVouched ? 0 : 1;
   }
 
-  /** Keeps only the raises that lift a floor. Throws `BAD_REQUEST` for an impossible floor. */
+  /** Returns the entries that are above their partition's current floor. Throws `BAD_REQUEST` for an invalid partition or floor. */
   higher(raises: readonly FloorRaise[]): FloorRaise[] {
     for (const { partition, floorMs } of raises) {
       if (!(partition in this.#floors) || !Number.isInteger(floorMs) || floorMs < 0 || floorMs >= 2 ** 48) {
@@ -98,15 +98,16 @@ export class StabilityFloors {
   }
 
   /**
-   * Decides whether to store a record that would change the store. Returns `forgotten` for a purgeable tombstone or expired value of an
-   * absent key, since the key reads as absent either way. Throws `STALE_VERSION` for other records at or below the floor, because the
-   * replicas are already in sync up to the floor. As an exception, such records are stored if they are not purgeable, and either the node
-   * doesn't vouch for the partition or a former owner hands them back.
+   * Decides whether to store a record that would change the store. Records above the floor are always stored. At or below the floor:
+   *
+   * - A purgeable tombstone or expired value for an absent key returns `forgotten`, since the key reads as absent either way.
+   * - A record that is not purgeable is stored if the node doesn't vouch for the partition, or if a former owner is handing it back.
+   * - Any other record throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
    */
   admit(record: StoredRecord, isHeld: boolean, path: MergePath): 'stored' | 'forgotten' {
     const partition = partitionOf(record.token, this.#floors.length);
     const floorMs = this.floorOf(partition);
-    // Nearly all records are new, so their versions need not be decoded.
+    // Nearly all records are above the floor. Check that first, to avoid decoding their versions.
     if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';
     if (isCollectable(record.version, floorMs)) {
       if (!isHeld) return 'forgotten';
@@ -116,7 +117,7 @@ export class StabilityFloors {
     throw staleVersion(record, partition, floorMs);
   }
 
-  /** Throws `STALE_VERSION` for a hint that its target would refuse or forget at once. */
+  /** Throws `STALE_VERSION` for a hint at or below the floor, since its target would refuse it or purge it immediately. */
   checkHint(record: StoredRecord): void {
     const partition = partitionOf(record.token, this.#floors.length);
     const floorMs = this.floorOf(partition);
@@ -125,7 +126,7 @@ export class StabilityFloors {
     }
   }
 
-  /** Encodes the floors with these raises. */
+  /** Encodes the floors as they will be after `raises`, without modifying this object. */
   encode(raises: readonly FloorRaise[], checksum: Checksum): Uint8Array {
     const raised = this.#floors.slice();
     for (const { partition, floorMs } of raises) raised[partition] = floorMs;
@@ -141,16 +142,15 @@ export class StabilityFloors {
     return bytes;
   }
 
-  /** Adopts encoded floors. If they are corrupt, it changes nothing and returns the reason. */
+  /** Loads the floors from their encoded form. If the bytes are corrupt, changes nothing and returns the reason. */
   decode(bytes: Uint8Array, checksum: Checksum): string | undefined {
     const partitions = this.#floors.length;
     const end = headerBytes + partitions * 6;
     if (bytes.length < headerBytes || readUint32(bytes, 0) !== magic)
       return 'the file has the wrong magic number';
-    if (readUint32(bytes, 4) !== floorsFormat * 0x1_0000)
-      return 'the file has a format that this version does not know';
+    if (readUint32(bytes, 4) !== floorsFormat * 0x1_0000) return 'the file has an unsupported format version';
     if (readUint32(bytes, 8) !== partitions || bytes.length !== end + 4) {
-      return `the file does not match the number of partitions, ${partitions}`;
+      return `the file does not have the expected ${partitions} partitions`;
     }
     if (readUint32(bytes, end) !== checksum(bytes, 0, 0, end))
       return 'the checksum of the file does not match';
@@ -169,8 +169,8 @@ function floorsBytes(partitions: number): number {
 function staleVersion(record: StoredRecord, partition: number, floorMs: number): StoreError {
   return new StoreError(
     'STALE_VERSION',
-    `the version with timestamp ${record.version.dot.wallMs} is not above the tombstone floor ${floorMs} ` +
-      `of partition ${partition}: the replicas were in sync up to the floor without this version`,
+    `the version with timestamp ${record.version.dot.wallMs} is too old: it is at or below the tombstone GC watermark ${floorMs} ` +
+      `of partition ${partition}, up to which the replicas are already in sync`,
   );
 }
 
@@ -182,10 +182,10 @@ function greatest(left: number, right: number): number {
   return Math.max(left, right);
 }
 
-/** File name in the data directory. */
+/** The name of the floors file in the data directory. */
 export const floorFileName = 'floors';
 
-/** Loads the floors from the disk; without a file there are none. */
+/** Loads the floors from disk. If the file does not exist, no partition has a floor. */
 export async function loadFloors(options: {
   readonly disk: Disk;
   readonly checksum: Checksum;
@@ -209,13 +209,13 @@ export async function loadFloors(options: {
   return floors;
 }
 
-/** Writes the floors with these raises; durable when it resolves. */
+/** Writes the floors file with `raises` applied. Durable when it resolves. */
 export async function publishFloors(options: {
   readonly disk: Disk;
   readonly checksum: Checksum;
   readonly floors: StabilityFloors;
   readonly raises: readonly FloorRaise[];
-  /** The file in the data directory by default. */
+  /** The file to write; defaults to the floors file in the data directory. */
   readonly path?: string;
 }): Promise<void> {
   const bytes = options.floors.encode(options.raises, options.checksum);
