@@ -76,6 +76,11 @@ export const storageLimits = {
   pageSlotsPerTurn: 8_192,
   /** Index slots that a sweep of the index (`SlotWalk`) reads per event-loop tick: a millisecond. */
   sweptSlotsPerTurn: 32_768,
+  /**
+   * Index slots near recent versions that the Merkle hash of a partition up to a time may visit without yielding: three milliseconds.
+   * With more, the partition is hashed in slices.
+   */
+  recentSlotsMax: 65_536,
   /** In a sweep, reading a record from the log costs as much as reading this many slots. */
   sweptSlotsPerRead: 256,
   /** Index slots that a listing by prefix visits per event-loop tick (a millisecond or two), and at most for one page. */

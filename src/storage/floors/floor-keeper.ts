@@ -21,7 +21,6 @@ import type { LogIndex } from '../index/log-index.ts';
 import { publishFloors, StabilityFloors, type FloorRaise } from './stability-floors.ts';
 import { isCollectable, noFloorMs } from '../../core/stability.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import { skipLiving } from '../index/index-slot.ts';
 import { SlotWalk } from '../index/slot-walk.ts';
 
 export interface FloorKeeperOptions {
@@ -122,7 +121,7 @@ interface SweepOptions {
  * Forgets the collectable versions: tombstones below the floor, and values that had expired by the time of the floor.
  *
  * Forgetting a version removes its slot. Its entry stays in the log until compaction has removed all versions
- * that it superseded. A sweep walks the slots of a partition in memory, which have the exact expiries.
+ * that it superseded. A sweep visits only the blocks of the index that have collectable versions (index/block-times.ts).
  */
 class FloorSweep {
   readonly #index: LogIndex;
@@ -224,7 +223,7 @@ class FloorSweep {
       droppedBytes += length;
       return true;
     };
-    await this.#walk.visit(table, signal, forget, (from, to) => skipLiving(table.words, from, to, floorMs));
+    await this.#walk.visit(table, signal, forget, (from, to) => table.skipLiving(from, to, floorMs));
     return { dropped, droppedBytes };
   }
 }

@@ -98,6 +98,10 @@ export function writeExpiryAndBranch(
   words[at + 9] = ((expiresAtMs & 0xffff) << 16) | branch;
 }
 
+export function wallMsIn(words: Uint32Array, at: number): number {
+  return (words[at + 2] ?? 0) * 0x1_0000 + ((words[at + 3] ?? 0) >>> 16);
+}
+
 export function expiryIn(words: Uint32Array, at: number): number {
   return (words[at + 8] ?? 0) * 0x1_0000 + ((words[at + 9] ?? 0) >>> 16);
 }
@@ -264,18 +268,13 @@ export function findSelected(
 }
 
 /**
- * The number of the first slot before `to` that may be a tombstone or have expired by a time; `to` if there is none. Both bounds
- * count slots.
+ * The lowest tombstone floor at which the version in a slot may be collectable (core/stability.ts); `Infinity` for an empty slot, or a
+ * value without an expiry.
  */
-export function skipLiving(words: Uint32Array, from: number, to: number, atMs: number): number {
-  const [end, latest] = [Math.min(to * slotWords, words.length), Math.floor(atMs / 0x1_0000)];
-  for (let at = from * slotWords; at < end; at += slotWords) {
-    const flags = words[at + 7] ?? 0;
-    // One branch, which is rarely taken.
-    const hasExpired = (flags & expiresFlag) * Number((words[at + 8] ?? 0) <= latest);
-    if (((flags & tombstoneFlag) | hasExpired) !== 0) return at / slotWords;
-  }
-  return to;
+export function collectableFromMs(words: Uint32Array, at: number): number {
+  const flags = words[at + 7] ?? 0;
+  if ((flags & tombstoneFlag) !== 0) return isIntentSlot(flags) ? Infinity : wallMsIn(words, at);
+  return (flags & expiresFlag) === 0 ? Infinity : Math.max(wallMsIn(words, at), expiryIn(words, at));
 }
 
 /** Whether packed slots are all occupied and in token order. */
@@ -319,8 +318,7 @@ export function addSlotRange(words: Uint32Array, at: number, sum: RunningSum, ra
     budget.slots--;
     beforeHigh = high;
     beforeLow = low;
-    const wallMs = (words[at + 2] ?? 0) * 0x1_0000 + ((words[at + 3] ?? 0) >>> 16);
-    if ((flags & damagedFlag) === 0 && wallMs <= upToMs) sum.addWords(words, at);
+    if ((flags & damagedFlag) === 0 && wallMsIn(words, at) <= upToMs) sum.addWords(words, at);
   }
   return -1;
 }

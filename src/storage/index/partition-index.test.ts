@@ -390,7 +390,7 @@ test('slots loaded in bulk must be occupied and in token order, or the table sta
   assert.deepEqual(walk(index), held.slice(0, 40));
 });
 
-test('a loaded or recounted table has the sum of its slots and their newest timestamp', () => {
+test('a loaded or recounted table has the sum of its slots', () => {
   const { index } = filled({ count: 100, partitionBits: 0 });
   index.insert(entryFor({ high: 1, low: 1 }, { wallMs: 1_790_000_000_456 }));
   index.markDamaged(index.firstSlot());
@@ -407,6 +407,6 @@ test('a loaded or recounted table has the sum of its slots and their newest time
     assert.deepEqual(each.sum, ofSlots.value());
     assert.ok(each.recountSum(), 'it was right');
     assert.deepEqual(each.sum, ofSlots.value());
-    assert.equal(each.newestMs, 1_790_000_000_456);
+    assert.deepEqual(each.sumUpTo(upToMs, Infinity)?.sum, ofSlots.value());
   }
 });

@@ -16,7 +16,8 @@
 import { giveBack } from '../../core/byte-pool.ts';
 import { assert, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
-import { equalSums, RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';
+import { equalSums, RunningSum, subtractSums, type VersionSum } from '../../core/tree/version-sum.ts';
+import { blockSlots, BlockTimes } from './block-times.ts';
 import {
   addSlotRange,
   agreedFlag,
@@ -35,6 +36,7 @@ import {
   placeSlots,
   readSlot,
   slotWords,
+  wallMsIn,
   writeSlot,
   type SlotEntry,
   type SlotRange,
@@ -75,7 +77,8 @@ export class PartitionIndex {
   /** All slots below this one are empty. This saves walking over the empty front of a drained table. */
   #emptyBelow = 0;
   readonly #sum = new RunningSum();
-  #newestMs = 0;
+  /** Undefined while the table has only one block. */
+  #blocks: BlockTimes | undefined;
   #damaged = 0;
 
   /**
@@ -105,11 +108,6 @@ export class PartitionIndex {
   /** The sum of all versions that are not corrupt. */
   get sum(): VersionSum {
     return this.#sum.value();
-  }
-
-  /** The latest timestamp that a version of the table may have. */
-  get newestMs(): number {
-    return this.#newestMs;
   }
 
   /** The words of all slots, `slotWords` each. An insert or a removal may replace the array, and empty the old one. */
@@ -180,6 +178,8 @@ export class PartitionIndex {
     this.#tally?.add(slots, from);
     this.#count++;
     const slot = at / slotWords;
+    this.#blocks?.note(this.#words, slot);
+    this.#blocks?.noteMoved(this.#words, slot, free / slotWords);
     if (slot < this.#emptyBelow) this.#emptyBelow = slot;
     return slot;
   }
@@ -200,6 +200,7 @@ export class PartitionIndex {
     this.#takeFromSum(at);
     copySlot(slots, from, this.#words, at);
     this.#addToSum(at);
+    this.#blocks?.note(this.#words, slot);
   }
 
   /** Changes only the location of an entry, after compaction has moved it. */
@@ -235,6 +236,7 @@ export class PartitionIndex {
     }
     this.#words.copyWithin(at, at + slotWords, end);
     this.#words.fill(0, end - slotWords, end);
+    this.#blocks?.noteMoved(this.#words, slot, end / slotWords - 1);
     this.#count--;
     if (this.#count === 0) this.#rebuild(0, noWords);
   }
@@ -278,11 +280,36 @@ export class PartitionIndex {
   recountSum(): boolean {
     const before = this.#sum.value();
     this.#sum.clear();
-    this.#newestMs = this.#damaged = 0;
+    this.#damaged = 0;
     for (let at = 0; at < this.#words.length; at += slotWords) {
       if (this.#word(at + 7) !== 0) this.#addToSum(at);
     }
     return equalSums(before, this.#sum);
+  }
+
+  /**
+   * The sum of the intact versions with timestamps up to `upToMs`: the table's sum minus the later versions. Only blocks that may have
+   * such versions are visited, and `seen` counts their slots. Undefined if those would be more than `slotsMax`.
+   */
+  sumUpTo(upToMs: number, slotsMax: number): { readonly sum: VersionSum; readonly seen: number } | undefined {
+    const words = this.#words;
+    const firstSlots = this.#blocks?.blocksAfter(upToMs) ?? [0];
+    const seen = firstSlots.length * Math.min(blockSlots, this.#count);
+    if (seen > slotsMax) return undefined;
+    const later = new RunningSum();
+    for (const first of firstSlots) {
+      const end = Math.min(words.length, (first + blockSlots) * slotWords);
+      for (let at = first * slotWords; at < end; at += slotWords) {
+        if (wallMsIn(words, at) > upToMs && (this.#word(at + 7) & damagedFlag) === 0)
+          later.addWords(words, at);
+      }
+    }
+    return { sum: subtractSums(this.#sum, later), seen };
+  }
+
+  /** Skips slots that are not collectable at a tombstone floor. Returns the first slot that may be, or `to`. */
+  skipLiving(from: number, to: number, floorMs: number): number {
+    return this.#blocks?.findCollectable(this.#words, from, to, floorMs) ?? from;
   }
 
   /** Like `addSlotRange`, with slot numbers instead of positions. */
@@ -306,7 +333,7 @@ export class PartitionIndex {
   }
 
   wallMsAt(slot: number): number {
-    return this.#word(slot * slotWords + 2) * 0x1_0000 + (this.#word(slot * slotWords + 3) >>> 16);
+    return wallMsIn(this.#words, slot * slotWords);
   }
 
   counterAt(slot: number): number {
@@ -372,8 +399,6 @@ export class PartitionIndex {
   }
 
   #addToSum(at: number): void {
-    const wallMs = this.wallMsAt(at / slotWords);
-    if (wallMs > this.#newestMs) this.#newestMs = wallMs;
     if ((this.#word(at + 7) & damagedFlag) === 0) this.#sum.addWords(this.#words, at);
     else this.#damaged++;
   }
@@ -436,7 +461,7 @@ export class PartitionIndex {
     }
     // Frees the old array now. The garbage collector would keep the old arrays of many tables at once.
     giveBack(this.#words);
-    this.#words = placed.words;
+    this.#setWords(placed.words);
     this.#emptyBelow = 0;
   }
 
@@ -457,6 +482,11 @@ export class PartitionIndex {
     const slots = this.#words.length / slotWords;
     const words = new Uint32Array((slots + 8 + ((slots - this.#capacity) >>> 1)) * slotWords);
     words.set(this.#words);
+    this.#setWords(words);
+  }
+
+  #setWords(words: Uint32Array): void {
     this.#words = words;
+    this.#blocks = this.slotCount > blockSlots ? new BlockTimes(words) : undefined;
   }
 }

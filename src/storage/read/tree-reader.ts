@@ -51,10 +51,16 @@ export class TreeReader {
   async sumRanges(ranges: readonly TokenRange[], upToMs: number): Promise<readonly VersionSum[]> {
     const sums: VersionSum[] = [];
     const budget = { slots: limits.treeSlotsPerTurn };
+    const yieldTurn = async (): Promise<void> => {
+      await nextTurn(this.#clock);
+      budget.slots = limits.treeSlotsPerTurn;
+    };
     for (const range of ranges) {
-      const known = this.#knownSum(range, upToMs);
+      const known = this.#wholeTable(range)?.sumUpTo(upToMs, storageLimits.recentSlotsMax);
       if (known !== undefined) {
-        sums.push(known);
+        sums.push(known.sum);
+        budget.slots -= known.seen;
+        if (budget.slots < 0) await yieldTurn();
         continue;
       }
       const sum = new RunningSum();
@@ -64,8 +70,7 @@ export class TreeReader {
           slot = table.addRangeTo(sum, slot, { last: range.last, upToMs, budget });
           if (slot < 0) break;
           const token = table.tokenAt(slot);
-          await nextTurn(this.#clock);
-          budget.slots = limits.treeSlotsPerTurn;
+          await yieldTurn();
           slot = table.seek(token);
         }
       }
@@ -133,15 +138,13 @@ export class TreeReader {
     return { records: await this.#places.read(this.#index.own, found), rest: tokens.slice(reached) };
   }
 
-  /** The hash that the table maintains, if the range is a whole partition and has no version later than `upToMs`. */
-  #knownSum(range: TokenRange, upToMs: number): VersionSum | undefined {
+  /** The table of a partition, if the range is that whole partition. */
+  #wholeTable(range: TokenRange): PartitionIndex | undefined {
     const { tables } = this.#index.own;
     const partition = partitionOf(range.first, tables.length);
-    const table = tables[partition];
-    if (table === undefined || table.newestMs > upToMs) return undefined;
     const { first, last } = treeRange(treeRoot(partition), tables.length);
     const isWhole = compareTokens(first, range.first) === 0 && compareTokens(last, range.last) === 0;
-    return isWhole ? table.sum : undefined;
+    return isWhole ? tables[partition] : undefined;
   }
 
   /** Adds the places of one token and returns their bytes; undefined if they are more than `room`. */
