@@ -3,8 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultTiming } from '../../src/core/config.ts';
+import { decodeMessage } from '../../src/protocol/message-codec.ts';
+import type { SimCluster } from '../../src/sim/sim-cluster.ts';
 import { apiOf, second } from '../support/replica/stage-harness-contract.ts';
 import { playCounted } from '../support/sim/counted-cluster.ts';
+import { playInRegions } from '../support/sim/two-regions.ts';
 
 for (const nodes of [3, 9, 30]) {
   test(`${nodes} idle nodes with a cache and a tracking client send few messages, and all know of a silent one within two seconds`, () =>
@@ -41,4 +44,36 @@ test('among 20 nodes, rumours trigger probes and decide nothing', () =>
       cluster.nodes.filter((node) => !apiOf(node).health().ok),
       [],
     );
+  }));
+
+/** How many nodes of the other region each serving node counts as up, without duplicates. */
+function upBeyond({ nodes }: SimCluster): readonly number[] {
+  const regions = nodes.flatMap(({ api }) => api?.members.regions.status() ?? []);
+  return [...new Set(regions.map(({ up }) => up.length))];
+}
+
+test('a node probes six nodes of another region per heartbeat, and all know of a silent node or region within 2.5 s', () =>
+  playInRegions({ nodes: 19 }, async (regions) => {
+    const { eu, us, world, until } = regions;
+    await regions.join();
+    await world.sleep(5 * second);
+    let probes = 0;
+    eu.network.beforeSend = (_, frame) => {
+      const message = decodeMessage(frame);
+      probes += Number(message.type === 'request' && message.request.kind === 'ping');
+    };
+    await world.sleep(4 * second);
+    eu.network.beforeSend = undefined;
+    const perHeartbeat = probes / 38 / (4_000 / defaultTiming.heartbeatMs);
+    assert.ok(perHeartbeat <= 6 + 6, `${perHeartbeat} probes in both regions`);
+    assert.deepEqual([upBeyond(eu), upBeyond(us)], [[19], [19]]);
+    const status = eu.nodes.flatMap(({ api }) => api?.members.regions.status() ?? []);
+    assert.ok(status.every(({ lag, clockAheadMs }) => clockAheadMs === 0 && (lag?.ms ?? Infinity) < 5_000));
+
+    us.nodes[1]?.crash({ kind: 'powerLost', unsynced: 'lose' });
+    await until(() => String(upBeyond(eu)) === '18', 2.5);
+    regions.cut();
+    await until(() => String([upBeyond(eu), upBeyond(us)]) === '0,0', 2.5);
+    regions.mend();
+    await until(() => String([upBeyond(eu), upBeyond(us)]) === '18,19', 10);
   }));

@@ -24,6 +24,8 @@ export interface HeartbeatOptions {
   readonly condition: () => NodeCondition;
   /** `askedAtMs` is monotonic. */
   readonly onPong: (peer: NodeId, pong: Pong, askedAtMs: number) => void;
+  /** Called with the peers that have just become suspect, for nodes that probe them too but are not among this heartbeat's peers. */
+  readonly onSuspects?: (peers: readonly NodeId[]) => void;
 }
 
 export class Heartbeat {
@@ -43,7 +45,7 @@ export class Heartbeat {
 
   /** Called every `heartbeatMs`. */
   beat(): void {
-    const { health, clock, timing } = this.#options;
+    const { self, health, clock, timing, onSuspects } = this.#options;
     const nowMs = clock.monotonicNow();
     const { peers, rumours } = this.#schedule.beat({
       isUp: (peer) => health.isUp(peer, nowMs),
@@ -51,13 +53,23 @@ export class Heartbeat {
       hasNews: this.#schedule.spreadsRumours && this.#takeNews(nowMs),
     });
     for (const peer of peers) this.probe(peer, rumours);
+    const suspects = rumours.filter((node) => node !== self);
+    if (suspects.length > 0) onSuspects?.(suspects);
   }
 
-  /** Makes all live peers probe this node now. Needs a compatibility level that supports rumours (gossiped requests to probe a node). */
-  announce(): void {
-    const { self, health, clock } = this.#options;
+  /**
+   * Makes all live peers probe these nodes now; by default, this node. Needs a compatibility level that supports rumours (gossiped
+   * requests to probe a node).
+   */
+  announce(rumours: readonly NodeId[] = [this.#options.self]): void {
+    const { health, clock } = this.#options;
     const nowMs = clock.monotonicNow();
-    for (const peer of this.#schedule.peers) if (health.isUp(peer, nowMs)) this.probe(peer, [self]);
+    for (const peer of this.#schedule.peers) if (health.isUp(peer, nowMs)) this.probe(peer, rumours);
+  }
+
+  /** Includes a peer in the next heartbeat, wherever the rotation stands. */
+  probeNext(peer: NodeId): void {
+    this.#schedule.probed(peer);
   }
 
   onRumours(from: NodeId, rumours: readonly NodeId[]): void {

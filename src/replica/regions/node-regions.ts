@@ -6,6 +6,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { NodeCondition, Reply } from '../../protocol/messages.ts';
 import type { Membership } from '../members/membership.ts';
 import type { NodeOptions } from '../node-options.ts';
+import type { Heartbeat } from '../peers/heartbeat.ts';
 import type { NodeClock } from '../peers/node-clock.ts';
 import type { Tenure } from '../tenure.ts';
 import { RegionPeers } from './region-peers.ts';
@@ -27,6 +28,8 @@ export function regionsOf(
     readonly nodeClock: NodeClock;
     readonly condition: () => NodeCondition;
     readonly present: () => PresentParts;
+    /** Probes the members of this region. */
+    readonly heartbeat: Pick<Heartbeat, 'announce'>;
   },
 ): RegionPeers {
   return new RegionPeers({
@@ -37,6 +40,7 @@ export function regionsOf(
     clockReading: () => node.nodeClock.last,
     logEntries: () => store.status().logEntries,
     onPeerLog,
+    onSuspects: (suspects) => node.heartbeat.announce(suspects),
     answerRecord: (request) => node.present().membership.answer(request).catch(refusalReply),
     answer: (request, from) => node.present().tenure.answerRegion(request, from),
     onGivenUp: (by) => node.present().membership.givenUpBy(by),

@@ -44,6 +44,7 @@ function peersOf(
     answerRecord: () => Promise.resolve({ kind: 'refused', code: 'INTERNAL', message: 'the record' }),
     answer: () => Promise.resolve({ kind: 'range-sums', sums: [] }),
     onGivenUp,
+    onSuspects: () => undefined,
   });
   peers.follow(record);
   return peers;

@@ -4,6 +4,9 @@
  * Each region is asked for its cluster record, which lists its replicas. Requests to those replicas carry a fingerprint ("mark") of that
  * record in their epoch field (core/ring/regions.ts), so a request is either served under the settings that its sender knows, or refused.
  * Heartbeats and requests for the cluster record have no epoch.
+ *
+ * These nodes are probed in a rotation of their own (peers/probe-schedule.ts). A suspicion about one of them goes to the members of this
+ * region, which then probe that node too.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -35,6 +38,7 @@ import { longTailOf } from '../../protocol/request-codec.ts';
 import type { OnPeerLog } from '../repair/anti-entropy-requests.ts';
 import type { TreeRequest } from '../repair/tree-responder.ts';
 import type { RecordEdit } from '../members/membership.ts';
+import { Heartbeat, type Pong } from '../peers/heartbeat.ts';
 import { PeerHealth } from '../peers/peer-health.ts';
 import { RemoteCalls, type OnResult } from '../peers/remote-calls.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -68,6 +72,8 @@ export interface RegionPeersOptions {
   readonly answer: (request: RegionRequest, from: NodeId) => Promise<Reply>;
   /** Called at each heartbeat while another region is known to have removed this region. */
   readonly onGivenUp: (by: string) => void;
+  /** Asks the members of this region to probe these nodes of another region. */
+  readonly onSuspects: (peers: readonly NodeId[]) => void;
 }
 
 /** A region with which records are exchanged now. */
@@ -94,6 +100,9 @@ export class RegionPeers {
   /** Requests that clients of one region send to another. */
   readonly homeRequests: HomeRequests;
   readonly #health: PeerHealth;
+  readonly #heartbeat: Heartbeat;
+  /** Each peer's wall clock minus this node's monotonic clock, as of the peer's last reply to a probe. */
+  readonly #clockOffsetsMs = new Map<NodeId, number>();
   /** For heartbeats, requests for the cluster record, and forwarded client requests. */
   readonly #talk: RemoteCalls;
   readonly #regionOf = new Map<NodeId, KnownRegion>();
@@ -112,6 +121,17 @@ export class RegionPeers {
     this.#beganAtMs = options.clock.monotonicNow();
     this.#health = new PeerHealth({ peers: [], ...options.config.timing });
     this.#talk = this.#callsWith(everyEpoch);
+    this.#heartbeat = new Heartbeat({
+      self: options.config.id,
+      timing: options.config.timing,
+      clock: options.clock,
+      health: this.#health,
+      calls: () => this.#talk,
+      pingFor: () => ({ kind: 'ping', logEntries: options.logEntries() }),
+      condition: options.condition,
+      onPong: (peer, pong) => this.#onPong(peer, pong),
+      onSuspects: options.onSuspects,
+    });
     const ways = {
       nodesFor: async (region: string, key: Uint8Array) => {
         const endMs = this.#beganAtMs + replicaLimits.firstContactMsMax;
@@ -146,6 +166,17 @@ export class RegionPeers {
 
   silentMs(peer: NodeId): number | undefined {
     return this.#health.silentMs(peer, this.#options.clock.monotonicNow());
+  }
+
+  /** See `TransportHandler.unansweredMs`. For a node that is in no known region, and so is never probed, all silence counts. */
+  unansweredMs(peer: NodeId): number {
+    if (!this.#regionOf.has(peer)) return Infinity;
+    return this.#health.unansweredMs(peer, this.#options.clock.monotonicNow());
+  }
+
+  /** Probes the nodes of other regions that a rumour names. */
+  onRumours(from: NodeId, rumours: readonly NodeId[]): void {
+    this.#heartbeat.onRumours(from, rumours);
   }
 
   /** All other regions, if records are being exchanged with every one of them; otherwise undefined. */
@@ -211,10 +242,11 @@ export class RegionPeers {
    * may be wrong. 0 if it is too small for heartbeats to measure.
    */
   get clockAheadMs(): number {
-    const nowMs = this.#options.clock.wallNow();
+    const { clock } = this.#options;
+    const ownOffsetMs = clock.wallNow() - clock.monotonicNow();
     const differences = [...this.#regionOf.keys()].flatMap((id) => {
-      const [told, silentMs] = [this.conditionOf(id), this.silentMs(id)];
-      return told === undefined || silentMs === undefined ? [] : told.wallMs + silentMs - nowMs;
+      const offsetMs = this.conditionOf(id) && this.#clockOffsetsMs.get(id);
+      return offsetMs === undefined ? [] : offsetMs - ownOffsetMs;
     });
     const [least = 0] = differences.toSorted((left, right) => Math.abs(left) - Math.abs(right));
     return Math.abs(least) > regionLimits.clocksApartMsMin ? least : 0;
@@ -256,7 +288,17 @@ export class RegionPeers {
       const known = this.#known.find(({ region }) => region.founding === founding);
       if (known !== undefined && !this.#regionOf.has(id)) this.#regionOf.set(id, known);
     }
-    this.#health.setPeers([...this.#regionOf.keys()]);
+    this.#followPeers();
+  }
+
+  /** Peers are probed in rotation only once the compatibility levels of all regions allow it. */
+  #followPeers(): void {
+    const peers = [...this.#regionOf.keys()];
+    const levels = [this.#own, ...this.#known.map(({ record }) => record)].map(
+      (record) => record?.level ?? 0,
+    );
+    this.#health.setPeers(peers);
+    this.#heartbeat.setPeers(peers, Math.min(...levels));
   }
 
   /** The live nodes of a region, replicas of the key first. */
@@ -302,20 +344,22 @@ export class RegionPeers {
   beat(ownLag?: RegionLag): void {
     this.#ownLag = ownLag;
     if (this.#known.length === 0) return;
-    const { clock, logEntries, config, onGivenUp } = this.#options;
+    const { clock, onGivenUp } = this.#options;
     if (this.#givenUpBy !== undefined) onGivenUp(this.#givenUpBy);
     this.#health.tick(clock.monotonicNow());
-    const ping = { kind: 'ping', logEntries: logEntries() } as const;
-    for (const [peer, known] of this.#regionOf) {
+    for (const peer of this.#regionOf.keys()) {
       const incarnation = this.incarnationOf(peer);
       if (incarnation !== undefined && !this.isUp(peer)) this.#endRequests({ id: peer, incarnation });
-      this.#health.probed(peer, this.#options.clock.monotonicNow());
-      this.#talk.ask([peer], ping, config.timing.peerDownAfterMs, (_, result) => {
-        if (result.kind !== 'pong' || result.condition === undefined) return;
-        this.#health.told(peer, result.condition);
-        if (result.condition.epoch !== known.record?.version) void this.#askRecord(peer, known);
-      });
     }
+    this.#heartbeat.beat();
+  }
+
+  #onPong(peer: NodeId, { condition }: Pong): void {
+    const known = this.#regionOf.get(peer);
+    if (known === undefined || condition === undefined) return;
+    this.#health.told(peer, condition);
+    this.#clockOffsetsMs.set(peer, condition.wallMs - this.#options.clock.monotonicNow());
+    if (condition.epoch !== known.record?.version) void this.#askRecord(peer, known);
   }
 
   /**
@@ -348,7 +392,9 @@ export class RegionPeers {
     }
     this.#health.connected(peer, this.#options.clock.monotonicNow());
     const known = this.#regionOf.get(peer.id);
-    if (known !== undefined) void this.#askRecord(peer.id, known);
+    if (known === undefined) return;
+    this.#heartbeat.probeNext(peer.id);
+    void this.#askRecord(peer.id, known);
   }
 
   onDisconnected(peer: PeerIdentity): void {
@@ -404,6 +450,7 @@ export class RegionPeers {
     const { condition, onPeerLog, answerRecord, answer } = this.#options;
     if (request.kind === 'ping') {
       onPeerLog(from, request.logEntries);
+      if (request.rumours !== undefined) this.onRumours(from.id, request.rumours);
       return { kind: 'pong', condition: condition() };
     }
     if (request.kind === 'forward' || request.kind === 'forward-end') {
@@ -429,6 +476,7 @@ export class RegionPeers {
     if (present === undefined) return;
     present.record = theirs;
     this.#listen(present);
+    this.#followPeers();
   }
 
   #isKnownTo({ regions }: ClusterRecord): boolean {

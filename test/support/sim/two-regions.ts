@@ -1,4 +1,4 @@
-/** Two clusters of three nodes in one simulation, with latency between them: `e1` to `e3`, and `u1` to `u3`. */
+/** Two clusters in one simulation, with latency between them. By default they are `e1` to `e3`, and `u1` to `u3`. */
 
 import assert from 'node:assert/strict';
 import type { NodeConfig, Timing } from '../../../src/core/config.ts';
@@ -33,9 +33,10 @@ export interface TwoRegions {
 export function playInRegions(
   {
     seed = 7,
+    nodes = 3,
     timing = {},
     ...settings
-  }: { readonly seed?: number; readonly timing?: Partial<Timing> } & Pick<
+  }: { readonly seed?: number; readonly nodes?: number; readonly timing?: Partial<Timing> } & Pick<
     NodeConfig,
     'foundingLevel' | 'upgrade'
   >,
@@ -43,10 +44,12 @@ export function playInRegions(
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const config = { ...settings, timing: { ...defaultTiming, ...timing } };
-    const eu = ordinaryCluster(world, { names: ['e1', 'e2', 'e3'], config });
-    const us = ordinaryCluster(world, { names: ['u1', 'u2', 'u3'], config, network: eu.network });
+    const named = (letter: string): string[] =>
+      Array.from({ length: nodes }, (_, at) => `${letter}${at + 1}`);
+    const eu = ordinaryCluster(world, { names: named('e'), config });
+    const us = ordinaryCluster(world, { names: named('u'), config, network: eu.network });
     const both = [eu, us];
-    const ids = both.map(({ nodes }) => nodes.map(({ id }) => id));
+    const ids = both.map((cluster) => cluster.nodes.map(({ id }) => id));
     const [ofEu = [], ofUs = []] = ids;
     const until = async (condition: () => boolean, seconds = 60): Promise<void> => {
       assert.ok(await eu.waitUntil(condition, seconds * second), `it comes to pass: ${String(condition)}`);
