@@ -13,12 +13,17 @@ import type { Token } from './ring/token.ts';
 
 /** A filter that is evaluated on the index, without reading records. It may have false positives, which may differ between replicas. */
 export interface KeyFilter {
-  /** Selects the keys with this non-empty prefix. If undefined, no keys are selected by prefix. */
-  readonly prefix: Uint8Array | undefined;
+  /** Selects the keys with any of these prefixes. */
+  readonly prefixes: readonly Uint8Array[];
   /** Also selects every key that is a bare hash tag, such as `{shop}`. Such a key stores the group of all keys with that tag. */
   readonly hasTags: boolean;
   /** Also selects the keys with these tokens (key hashes). */
   readonly tokens: readonly Token[];
+  /**
+   * If set, also selects versions with an expiry, and the tombstones that may have replaced such versions. Versions with timestamps before
+   * this time are then not selected at all.
+   */
+  readonly expiringFromMs?: number | undefined;
 }
 
 export interface BranchCount {

@@ -201,24 +201,16 @@ const testimony = group<Testimony>({
   newest: group<HlcTime>({ wallMs: uint48, counter: uint16 }),
   sum,
 });
+const prefix: Field<Uint8Array> = {
+  bytes: ({ length }) => 2 + length,
+  write: (writer, bytes) => writer.uint16(bytes.length).bytes(bytes),
+  read: (reader) => new Uint8Array(reader.bytes(reader.uint16())),
+};
 const filter = group<KeyFilter>({
-  prefix: {
-    bytes: (prefix) => 2 + (prefix?.length ?? 0),
-    write: (writer, prefix = new Uint8Array(0)) => writer.uint16(prefix.length).bytes(prefix),
-    read: (reader) => {
-      const prefix = reader.bytes(reader.uint16());
-      return prefix.length === 0 ? undefined : new Uint8Array(prefix);
-    },
-  },
+  prefixes: shortList(prefix, ({ length }) => 2 + length),
   hasTags: flag,
-  tokens: {
-    bytes: ({ length }) => 1 + 8 * length,
-    write: (writer, list) => {
-      uint8.write(writer, list.length);
-      for (const each of list) token.write(writer, each);
-    },
-    read: (reader) => Array.from({ length: reader.uint8() }, () => token.read(reader)),
-  },
+  tokens: shortList(token, () => 8),
+  expiringFromMs: upToMs,
 });
 const branch = group<BranchCount>({ name: shortBytes, keys: uint32 });
 const ranges = items(range, limits.treeRangesPerRequest, assertDisjoint);
@@ -250,6 +242,18 @@ export const healingReplies = formsOf<Exclude<HealingReply, KeyTraceReply>>({
   testimonies: [150, { testimonies: items(testimony, limits.treeTokensPerRequest) }],
   branches: [157, { isComplete: flag, branches: items(branch, limits.branchesMax) }],
 });
+
+/** A list of up to 255 items, after its length. */
+function shortList<Item>(item: Field<Item>, bytesOf: (item: Item) => number): Field<readonly Item[]> {
+  return {
+    bytes: (list) => list.reduce((bytes, each) => bytes + bytesOf(each), 1),
+    write: (writer, list) => {
+      uint8.write(writer, list.length);
+      for (const each of list) item.write(writer, each);
+    },
+    read: (reader) => Array.from({ length: reader.uint8() }, () => item.read(reader)),
+  };
+}
 
 /** Rejects overlapping or unsorted ranges, which could make the receiver count versions twice or never finish. */
 function assertDisjoint(list: readonly TokenRange[]): void {

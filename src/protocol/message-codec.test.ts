@@ -76,7 +76,8 @@ const healingRequests: fc.Arbitrary<Request> = fc.oneof(
     kind: fc.constant('list-filtered' as const),
     timeoutMs: timeouts,
     filter: fc.record({
-      prefix: fc.option(fc.uint8Array({ minLength: 1 }), { nil: undefined }),
+      prefixes: fc.array(fc.uint8Array()),
+      expiringFromMs: fc.option(fc.nat(), { nil: undefined }),
       hasTags: fc.boolean(),
       tokens: ascendingTokens,
     }),

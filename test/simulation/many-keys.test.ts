@@ -1,4 +1,4 @@
-/** Listings and per-key queues as clients see them, on simulated clusters. */
+/** Listings, background scans and per-key queues as clients see them, on simulated clusters. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -12,7 +12,7 @@ import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
 import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';
 import { storeWith } from '../../src/sim/store-with.ts';
 import type { Store } from '../../src/storage/store.ts';
-import { SimulatedRedis } from '../support/redis/simulated-redis.ts';
+import { pushedTo, SimulatedRedis } from '../support/redis/simulated-redis.ts';
 import { playOnStage, second, someValue } from '../support/replica/stage-harness-contract.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -64,15 +64,84 @@ test('each of nine nodes names all branches, also those of keys in groups', () =
     }
   }));
 
-test('KEYS and SCAN with a literal first segment read only its keys, in any database', () => {
-  let read = 0;
-  const aroundStore = (store: Store): Store =>
-    storeWith(store, {
-      readTokens: (tokens, bytesMax) => {
-        read += tokens.length;
-        return store.readTokens(tokens, bytesMax);
-      },
+/** Counts the records that scans read on all nodes. `take` returns the count since its last call. */
+function countScanned(): { readonly aroundStore: (store: Store) => Store; readonly take: () => number } {
+  const counts: number[] = [];
+  return {
+    aroundStore: (store) =>
+      storeWith(store, {
+        readTokens: (tokens, bytesMax) => {
+          counts.push(tokens.length);
+          return store.readTokens(tokens, bytesMax);
+        },
+      }),
+    take: () => counts.splice(0).reduce((sum, count) => sum + count, 0),
+  };
+}
+
+for (const nodes of [3, 9]) {
+  test(`on ${nodes} nodes, expiry events read only keys with a TTL, and after a gap only recently written ones`, () => {
+    const { aroundStore, take } = countScanned();
+    const timing = { floorMs: 2_000, floorLagMs: 6_000 };
+    return playOnStage({ nodes, groups: ['{}', 'bull:'], timing, aroundStore }, async (stage) => {
+      const { node, machine, world, cluster } = stage;
+      const expire = (number: number, keys: readonly string[], afterMs: number): Promise<unknown> => {
+        const expiresAtMs = Math.round(node(number).wallNow() + afterMs);
+        return Promise.all(
+          keys.map((key) => node(number).put({ key: bytes(key), value: someValue, expiresAtMs })),
+        );
+      };
+      await write(node(1), [...named(500, (number) => `user:${number}`), '{shop}:open', 'bull:meta']);
+      await expire(
+        1,
+        named(300, (number) => `session:${number}`),
+        3_600_000,
+      );
+      await world.sleep(15 * second);
+      const client = new SimulatedRedis(world).connect(machine(1)) ?? assert.fail();
+      take();
+      await client.ask('CONFIG SET notify-keyspace-events Ex');
+      await client.ask('SUBSCRIBE __keyevent@0__:expired');
+      const heard = pushedTo(client);
+      await world.sleep(3 * second);
+      const atFirst = take();
+      assert.ok(atFirst >= 300 && atFirst <= 310, `${atFirst} records`);
+
+      // The floor keeps rising while only this link is cut.
+      const missed = ['lock:1', '{shop}:lock', 'bull:lock'];
+      cluster.network.partition([machine(1).id], [machine(2).id]);
+      await world.sleep(5 * second);
+      await expire(2, missed, 40_000);
+      await world.sleep(20 * second);
+      cluster.network.heal();
+      await world.sleep(35 * second);
+      assert.deepEqual(heard.map((message) => String(message.at(-1))).toSorted(), missed.toSorted());
+      const afterGap = take();
+      assert.ok(afterGap < 50, `${afterGap} records`);
     });
+  });
+}
+
+test('a new group reads only the keys under its prefix, in any database', () => {
+  const { aroundStore, take } = countScanned();
+  return playOnStage({ nodes: 5, groups: ['{}'], aroundStore }, async ({ node, world, cluster }) => {
+    const grouped = ['bull:1', 'bull:mail:2', '@db15/bull:3'];
+    await write(node(1), [
+      ...named(500, (number) => `${['user:', '@db15/user:', ''][number % 3]}${number}`),
+      ...grouped,
+    ]);
+    await world.sleep(10 * second);
+    take();
+    await node(1).members.set({ groups: ['{}', 'bull:'] });
+    assert.ok(await cluster.waitUntil(() => node(2).members.settings.wholeGroups.length === 2, 60 * second));
+    const read = take();
+    assert.ok(read < 30, `${read} records`);
+    for (const key of grouped) assert.equal((await node(2).get({ key: bytes(key) })).kind, 'found', key);
+  });
+});
+
+test('KEYS and SCAN with a literal first segment read only its keys, in any database', () => {
+  const { aroundStore, take } = countScanned();
   return playOnStage({ aroundStore }, async ({ node, machine, world }) => {
     await write(node(1), [
       ...named(200, (number) => `session:${number}`),
@@ -82,12 +151,12 @@ test('KEYS and SCAN with a literal first segment read only its keys, in any data
     ]);
     const client = new SimulatedRedis(world).connect(machine(2));
     await world.sleep(second);
-    read = 0;
+    take();
     assert.deepEqual(await client?.ask('KEYS cart:*'), ['cart:1']);
     assert.deepEqual(await client?.ask('SCAN 0 MATCH cart:?'), ['0', ['cart:1']]);
     await client?.ask('SELECT 1');
     assert.deepEqual(await client?.ask('KEYS cart:*'), ['cart:2']);
-    assert.equal(read, 3);
+    assert.equal(take(), 3);
   });
 });
 

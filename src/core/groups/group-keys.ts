@@ -49,6 +49,11 @@ export class GroupKeys {
     return this.#groups.filterFor(prefix);
   }
 
+  /** See `NamedGroups.filterForExpiring`. */
+  filterForExpiring(fromMs: number): KeyFilter {
+    return this.#groups.filterForExpiring(fromMs);
+  }
+
   has(key: KeyBytes): boolean {
     return this.isAny && this.groupOf(key) !== undefined;
   }

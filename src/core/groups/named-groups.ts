@@ -21,6 +21,19 @@ const [open, close, at] = [0x7b, 0x7d, 0x40];
 /** Length of the longest database prefix, such as `@db15/`. */
 const databaseBytesMax = 6;
 
+/** The prefixes of all Redis databases. */
+const databases = Array.from({ length: 16 }, (_, index) => (index === 0 ? '' : `@db${index}/`));
+
+/**
+ * Builds an index filter for the keys that a group name covers, while they are stored in records of their own. Undefined if they may
+ * have any prefix.
+ */
+export function filterForMembers(name: string): KeyFilter | undefined {
+  if (name === byTag || name === '') return undefined;
+  const prefixes = databases.map((database) => new TextEncoder().encode(database + name));
+  return { prefixes, hasTags: false, tokens: [] };
+}
+
 export class NamedGroups {
   readonly #isByTag: boolean;
   /** The prefix groups, longest prefix first, so that the catch-all group comes last. */
@@ -57,7 +70,14 @@ export class NamedGroups {
   filterFor(prefix: Uint8Array): KeyFilter {
     const tag = this.#isByTag ? tagOf(keyBytes(prefix)) : undefined;
     const groups = tag === undefined ? this.namedRecords : [tag];
-    return { prefix, hasTags: this.#isByTag && tag === undefined, tokens: groups.map((key) => tokenOf(key)) };
+    const tokens = groups.map((key) => tokenOf(key));
+    return { prefixes: [prefix], hasTags: this.#isByTag && tag === undefined, tokens };
+  }
+
+  /** Builds an index filter for the records that were written from a time on, and may contain keys with an expiry. */
+  filterForExpiring(expiringFromMs: number): KeyFilter {
+    const tokens = this.namedRecords.map((key) => tokenOf(key));
+    return { prefixes: [], hasTags: this.#isByTag, tokens, expiringFromMs };
   }
 
   /** The key of the record that stores this key's group; undefined if the key is not in a group. */

@@ -27,7 +27,7 @@ export async function branchesInGroups(
   const lists: BranchList[] = [];
   const groups = [...keys.namedRecords];
   if (keys.hasTags) {
-    const filter = { prefix: undefined, hasTags: true, tokens: [] };
+    const filter = { prefixes: [], hasTags: true, tokens: [] };
     const page = await records.scan({ from: allTokens.first, limit: tagsMax + 1, filter });
     const isNew = (key: Uint8Array): boolean => !keys.namedRecords.some((named) => equalBytes(named, key));
     for (const { key } of page.kind === 'page' ? page.entries : []) {

@@ -56,14 +56,18 @@ export class GroupScan {
 
   async page(request: ScanRequest): Promise<ScanOutcome> {
     const { from, limit, cutsGroups = false, countsGroupsAbove = Infinity, startInGroup } = request;
+    const { expiringFromMs } = request;
     const { records, keys } = this.#options;
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
-    const filter = prefix && keys.filterFor(prefix);
+    const filterNow = (): KeyFilter | undefined =>
+      expiringFromMs === undefined
+        ? prefix && keys.filterFor(prefix)
+        : keys.filterForExpiring(expiringFromMs);
+    const filter = filterNow();
     const page = await records.scan({ ...request, filter });
     // Groups may be enabled while the request waits.
     if (page.kind !== 'page' || !keys.isAny) return page;
-    if (prefix !== undefined && !hasSameGroups(filter, keys.filterFor(prefix)))
-      return await this.page(request);
+    if (!hasSameGroups(filter, filterNow())) return await this.page(request);
     const entries: KeyEntry[] = [];
     for (let at = 0; at < page.entries.length; at += replicaLimits.groupsReadAtOnce) {
       const some = page.entries.slice(at, at + replicaLimits.groupsReadAtOnce);
@@ -116,8 +120,8 @@ export class GroupScan {
 }
 
 /** Groups are never removed, so comparing their number is enough. */
-function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter): boolean {
-  return before?.hasTags === now.hasTags && before.tokens.length === now.tokens.length;
+function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter | undefined): boolean {
+  return before?.hasTags === now?.hasTags && before?.tokens.length === now?.tokens.length;
 }
 
 /**

@@ -39,8 +39,8 @@ interface Messages {
 export interface KeyNewsListener {
   /** A key has a new value. `expiresAtMs` is its expiry, 0 for none, or undefined if the key was deleted. */
   onChange(key: Uint8Array, expiresAtMs: number | undefined): void;
-  /** Some changes may have been missed. */
-  onGap(): void;
+  /** Some changes may have been missed. Their timestamps are `fromMs` or later. */
+  onGap(fromMs: number): void;
 }
 
 /** Is notified of the keys that this node's clients read. */
@@ -92,6 +92,12 @@ export class KeyNews {
   #wantedUntilMs = -Infinity;
   /** Until when each interested peer wants notifications. */
   readonly #wantedBy = new Map<string, number>();
+  readonly #readFloorMs: () => number;
+  /** The tombstone floor (GC watermark) at the last beat. No write that is still to be reported has an earlier timestamp. */
+  #floorMs = 0;
+  /** That floor when this node began to listen, and when it last heard from each peer. */
+  #firstFloorMs = 0;
+  readonly #floorsMs = new Map<string, number>();
   #listensSinceMs = 0;
   #number = 0;
   #waiting: Changed[] = [];
@@ -102,11 +108,14 @@ export class KeyNews {
     readonly incarnation: number;
     readonly clock: Clock;
     readonly messages: Messages;
+    /** The lowest tombstone floor of all partitions. */
+    readonly floorMs: () => number;
   }) {
     this.#id = options.id;
     this.#incarnation = options.incarnation;
     this.#clock = options.clock;
     this.#messages = options.messages;
+    this.#readFloorMs = options.floorMs;
     this.#messages.subscribe('nodes', channel, {
       receive: ({ content }) => this.#hear(JSON.parse(new TextDecoder().decode(content)) as News),
     });
@@ -117,6 +126,8 @@ export class KeyNews {
     if (this.#listeners.size === 0) {
       this.#listensSinceMs = this.#clock.monotonicNow();
       this.#heard.clear();
+      this.#floorsMs.clear();
+      this.#firstFloorMs = this.#readFloorMs();
     }
     this.#listeners.add(listener);
     await this.#beat();
@@ -215,7 +226,7 @@ export class KeyNews {
     if (!this.isWanted) return;
     if (records.some(isOfGroup)) {
       // The record of a group does not show which of its keys have changed. Other nodes notice the missing number.
-      this.#missed();
+      this.#missed(this.#id);
       this.#number++;
       this.#clock.nextTurn(() => void this.#send());
     }
@@ -264,6 +275,7 @@ export class KeyNews {
     this.#cancelBeat?.();
     this.#cancelBeat = undefined;
     if (!this.isWanted) return;
+    this.#floorMs = this.#readFloorMs();
     this.#cancelBeat = this.#clock.startTimer(beatMs, () => {
       this.#lookForSilence();
       void this.#beat();
@@ -276,12 +288,15 @@ export class KeyNews {
     for (const [node, { atMs }] of this.#heard) {
       if (nowMs - atMs < silenceMs) continue;
       this.#heard.delete(node);
-      this.#missed();
+      this.#missed(node);
     }
   }
 
-  #missed(): void {
-    for (const listener of this.#listeners) listener.onGap();
+  /** Reports a gap in the notifications from a node. */
+  #missed(node: string): void {
+    const heardAtFloorMs = node === this.#id ? Infinity : (this.#floorsMs.get(node) ?? this.#firstFloorMs);
+    // Floors start again from zero when a cluster becomes a new region.
+    for (const listener of this.#listeners) listener.onGap(Math.min(heardAtFloorMs, this.#floorMs));
   }
 
   #hear({ node, incarnation, number, wants, changed }: News): void {
@@ -301,7 +316,8 @@ export class KeyNews {
         ? nowMs - this.#listensSinceMs < silenceMs
         : last.incarnation === incarnation && number === last.number + Number(changed.length > 0);
     this.#heard.set(node, { incarnation, number, atMs: nowMs });
-    if (!isNext) this.#missed();
+    if (!isNext) this.#missed(node);
+    this.#floorsMs.set(node, this.#floorMs);
     this.#pass(changed);
   }
 }

@@ -110,6 +110,8 @@ export class MessageExchange implements MessagesApi {
     readonly id: NodeId;
     readonly incarnation: number;
     readonly valueBytesMax: number;
+    /** The lowest tombstone floor of all partitions. */
+    readonly floorMs: () => number;
     readonly transport: Transport;
     readonly clock: Clock;
     readonly clockReading: () => HlcTime;

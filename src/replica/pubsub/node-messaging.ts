@@ -48,6 +48,7 @@ export function createMessaging(
       peers()
         .filter((id) => takesMessages(id) === true)
         .map(stateOf),
+    floorMs: () => store.status().floorMinMs,
     wasStalled: () => health.wasStalled(clock.monotonicNow()),
     confirmMsMax: config.timing.peerDownAfterMs,
   });

@@ -140,6 +140,11 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
    * listed them, so they may be stale.
    */
   readonly prefix?: Uint8Array | undefined;
+  /**
+   * Instead of `prefix`: only keys that have an expiry, and were written at or after this timestamp, are wanted. The page may have others
+   * too, and a listed expiry may have been removed since.
+   */
+  readonly expiringFromMs?: number | undefined;
   /** Restricts the scan to matching stored records, as `prefix` does for keys. The key group layer derives this filter from `prefix`. */
   readonly filter?: KeyFilter | undefined;
   /** True if a page may end inside a key group; `next.behind` then says where to resume. Otherwise each group is listed in full. */

@@ -49,6 +49,11 @@ export class CacheCuts {
     return this.#known.map(({ name }) => name);
   }
 
+  /** The prefixes with these names. */
+  prefixesOf(names: readonly string[]): readonly Uint8Array[] {
+    return this.#known.flatMap(({ name, bytes }) => (names.includes(name) ? [bytes] : []));
+  }
+
   /** The name of the longest known prefix of a key; empty if there is none. */
   nameOf(key: KeyBytes): string {
     // Internal keys, such as the libraries of Redis clients, are never evicted.

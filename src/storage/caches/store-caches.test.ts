@@ -11,6 +11,7 @@ import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { openTestStore, testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { countReads } from '../../../test/support/storage/store-listing.ts';
 import type { LogStore } from '../log-store.ts';
 import { StoreCaches } from './store-caches.ts';
 
@@ -129,6 +130,34 @@ test('the size of a cache counts its keys and values, including keys that predat
   assert.equal(await opened.bytesIn(''), undefined);
   const { ages } = await opened.caches.measure(['cache:'], new Set());
   assert.deepEqual(ages[0], [], 'only the partitions count that were asked for');
+});
+
+test('a new cache finds all its existing keys, and reads no key with another first segment', async (t) => {
+  const sessions = Array.from({ length: 3_000 }, (_, number) => `session:${number}`);
+  const others = ['cache:', 'cache:1', 'cache:a/1', 'cachet', '{tag}', '@db1/cache:1'];
+  for (const [prefix, readsMax] of [
+    ['cache:', 3],
+    ['cache:a', 3],
+    ['cache', 4],
+    ['{', 3],
+    ['@db1/', 3],
+    ['', 3_006],
+  ] as const) {
+    const opened = await CachingStore.open(t);
+    const keys = [...sessions, ...others];
+    await opened.store.mergeRun(
+      runOf(
+        keys.map((key) => recordOf({ key, wallMs: 1_000 })),
+        crc32,
+      ),
+    );
+    const reads = countReads(opened.disk);
+    await opened.caches.raise([{ prefix, cutMs: 2_000 }]);
+    const count = reads();
+    assert.ok(count <= readsMax + 1, `${count} reads for "${prefix}"`);
+    await opened.caches.measure([], everywhere);
+    assert.equal(opened.store.status().keys, keys.filter((key) => !key.startsWith(prefix)).length, prefix);
+  }
 });
 
 test('a key that was unreadable when its cache was set is evicted once it can be read', async (t) => {

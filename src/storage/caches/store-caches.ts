@@ -13,8 +13,9 @@
  *    "settings":{"caches":[{"prefix":"cache:","bytes":2000000000}],"setAtMs":1797764900000}}}
  *
  * An index slot has no field for the cache of its key. Instead, its actor ordinal stands for a pair of writer and cache (`ActorTable`).
- * When a cache is added, the existing keys are read once to label their slots in this way. Once all keys of a prefix are labelled, an entry
- * with that prefix and an empty actor is added to the actor table, so that checkpoints record that the labelling is complete.
+ * When a cache is added, the existing keys with a matching first segment are read once, to label their slots in this way. Once all keys of
+ * a prefix are labelled, an entry with that prefix and an empty actor is added to the actor table, so that checkpoints record that the
+ * labelling is complete.
  */
 
 import { AgeBytes, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -23,10 +24,11 @@ import { equalBytes } from '../../core/bytes.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { tokenOfTree } from '../../core/pages/tree-name.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
-import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
+import { partitionOf, textOfToken, tokenOf, type Token } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
+import { findSelected } from '../index/index-slot.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { SlotWalk } from '../index/slot-walk.ts';
@@ -222,9 +224,8 @@ export class StoreCaches {
     const { actors } = index;
     // Keys that arrive from now on are labelled on arrival.
     await this.#store?.sync();
-    await this.#visitAll((table, slot) => {
+    await this.#visitUnder(this.cuts.prefixesOf(missing), (table, slot) => {
       if (!this.#nameSlot(table, slot)) this.#unnamed.push(table.tokenAt(slot));
-      return false;
     });
     // A checkpoint that began earlier may lack some labels.
     if (index.own.keys > 0) await this.#store?.checkpoint();
@@ -368,12 +369,15 @@ export class StoreCaches {
   ): Promise<void> {
     const { index } = this.#open;
     const { actors, own } = index;
-    await this.#visitAll((table, slot, partition) => {
-      if (!partitions.has(partition) || table.isTombstoneAt(slot)) return false;
-      const cache = actors.cacheAt(table.actorAt(slot));
-      visit(cache, table.wallMsAt(slot), this.#contentBytesAt(table, slot));
-      return false;
-    });
+    for (const [partition, table] of own.tables.entries()) {
+      if (!partitions.has(partition)) continue;
+      await this.#walk.visit(table, this.#stop.signal, (slot) => {
+        const cache = actors.cacheAt(table.actorAt(slot));
+        if (cache !== '' && !table.isTombstoneAt(slot))
+          visit(cache, table.wallMsAt(slot), this.#contentBytesAt(table, slot));
+        return false;
+      });
+    }
     for (const [tree, { bytes }] of index.trees) {
       const token = tokenOfTree(tree);
       const table = own.table(token);
@@ -402,6 +406,31 @@ export class StoreCaches {
   async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
     for (const [partition, table] of this.#open.index.own.tables.entries()) {
       await this.#walk.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));
+    }
+  }
+
+  /** Visits the index slots whose keys may have one of these prefixes, judging by their first segment. */
+  async #visitUnder(
+    prefixes: readonly Uint8Array[],
+    visit: (table: PartitionIndex, slot: number) => void,
+  ): Promise<void> {
+    const { own, branches } = this.#open.index;
+    const filter = { branches: branches.selectedBy({ prefixes, hasTags: false }) };
+    // During the walk, a slot whose first segment is unknown may get an ordinal that the filter lacks.
+    if (branches.unknownSlots > 0) filter.branches.fill(1);
+    for (const token of prefixes.map((prefix) => tokenOf(prefix))) {
+      const table = own.table(token);
+      for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) visit(table, slot);
+    }
+    for (const table of own.tables) {
+      const keep = (slot: number): boolean => {
+        visit(table, slot);
+        return false;
+      };
+      await this.#walk.visit(table, this.#stop.signal, keep, (from, to) => {
+        const slot = findSelected(table.words, { from, to }, filter);
+        return slot < 0 ? to : slot;
+      });
     }
   }
 

@@ -131,15 +131,19 @@ export class BranchTable implements SlotTally {
 
   /**
    * A table by ordinal: 1 if the filter may select keys with that ordinal, else 0. It is valid until the next write. It covers
-   * neither the filter's tokens nor the key that equals the filter's prefix.
+   * neither the filter's tokens nor the keys that equal its prefixes.
    */
-  selectedBy({ prefix, hasTags }: KeyFilter): Uint8Array {
+  selectedBy({ prefixes, hasTags }: Pick<KeyFilter, 'prefixes' | 'hasTags'>): Uint8Array {
     const selected = new Uint8Array(2 * firstHashed);
     selected[unknownBranch] = 1;
     if (hasTags) selected[tagBranch] = 1;
-    if (prefix === undefined) return selected;
+    for (const prefix of prefixes) this.#select(prefix, selected);
+    return selected;
+  }
+
+  #select(prefix: Uint8Array, selected: Uint8Array): void {
     const wanted = keyBytes(prefix);
-    if (mayBeginTag(wanted)) selected[tagBranch] = 1;
+    if (prefix.length === 0 || mayBeginTag(wanted)) selected[tagBranch] = 1;
     const length = branchLengthOfPrefix(wanted);
     if (length > 0) selected[hashedOrdinal(hashOf(wanted, length))] = 1;
     else selected.fill(1, firstHashed).fill(1, noBranch, noBranch + 1);
@@ -147,7 +151,6 @@ export class BranchTable implements SlotTally {
       const isAbove = beginsWith(wanted, name) && (length === 0 || name.length === length);
       if (isAbove || beginsWith(keyBytes(name), prefix)) selected[ordinal] = 1;
     }
-    return selected;
   }
 
   /** Entries are created on demand, since the slots of a checkpoint come before its names. */

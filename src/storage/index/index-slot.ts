@@ -253,16 +253,27 @@ export function resizeSlots(
   return resized;
 }
 
-/** The number of the first occupied slot before `to` whose branch ordinal is selected, or -1. Both bounds count slots. */
+/** The part of a filter (core/key-branch.ts) that can be tested on a slot. */
+export interface SlotFilter {
+  /** By branch ordinal: 1 if selected, else 0. */
+  readonly branches: Uint8Array;
+  readonly expiringFromMs?: number | undefined;
+}
+
+/** The number of the first occupied slot before `to` that a filter selects, or -1. Both bounds count slots. */
 export function findSelected(
   words: Uint32Array,
   { from, to }: { readonly from: number; readonly to: number },
-  selected: Uint8Array,
+  { branches, expiringFromMs }: SlotFilter,
 ): number {
   const end = Math.min(to * slotWords, words.length);
+  const selectedFlags = expiringFromMs === undefined ? 0 : tombstoneFlag | expiresFlag;
+  const fromMs = expiringFromMs ?? 0;
   for (let at = from * slotWords; at < end; at += slotWords) {
+    const flags = words[at + 7] ?? 0;
     // Avoids a conditional jump on whether the slot is occupied, which no CPU can predict.
-    if (((selected[branchIn(words, at)] ?? 0) & ((words[at + 7] ?? 0) >>> 31)) !== 0) return at / slotWords;
+    const isSelected = ((branches[branchIn(words, at)] ?? 0) & (flags >>> 31)) | (flags & selectedFlags);
+    if (isSelected !== 0 && wallMsIn(words, at) >= fromMs) return at / slotWords;
   }
   return -1;
 }

@@ -7,7 +7,7 @@
 import type { KeyFilter } from '../../core/key-branch.ts';
 import { compareTokens, isInRange, tokenOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';
-import { findSelected } from '../index/index-slot.ts';
+import { findSelected, type SlotFilter } from '../index/index-slot.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -21,9 +21,11 @@ export async function listFiltered(
   { filter, limit }: { readonly filter: KeyFilter; readonly limit: number },
 ): Promise<VersionPage> {
   const { filteredSlotsPerTurn, filteredSlotsMax } = storageLimits;
-  const tokens = [...filter.tokens, ...(filter.prefix === undefined ? [] : [tokenOf(filter.prefix)])];
+  const { prefixes, expiringFromMs } = filter;
+  const tokens = [...filter.tokens, ...prefixes.map((prefix) => tokenOf(prefix))];
+  const slotFilter = (): SlotFilter => ({ branches: index.branches.selectedBy(filter), expiringFromMs });
   const versions: ListedVersion[] = [];
-  let selected = index.branches.selectedBy(filter);
+  let selected = slotFilter();
   let [seen, seenBeforeTurn] = [0, 0];
   for (const { first, last } of ranges) {
     const table = index.own.table(first);
@@ -32,12 +34,13 @@ export async function listFiltered(
       if (seen - seenBeforeTurn >= filteredSlotsPerTurn) {
         await nextTurn(clock);
         seenBeforeTurn = seen;
-        selected = index.branches.selectedBy(filter);
+        selected = slotFilter();
       }
       const part = walk(table, { first: from, last }, { selected, tokens, limit: limit - versions.length });
       for (const token of part.found) {
         for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
-          if (!table.isDamagedAt(slot)) versions.push(versionAt(index, table, slot, token));
+          if (table.isDamagedAt(slot) || table.wallMsAt(slot) < (expiringFromMs ?? 0)) continue;
+          versions.push(versionAt(index, table, slot, token));
         }
       }
       seen += part.seen;
@@ -59,7 +62,7 @@ interface Walked {
 function walk(
   table: PartitionIndex,
   range: TokenRange,
-  wanted: { readonly selected: Uint8Array; readonly tokens: readonly Token[]; readonly limit: number },
+  wanted: { readonly selected: SlotFilter; readonly tokens: readonly Token[]; readonly limit: number },
 ): Walked {
   const start = table.seek(range.first);
   if (start < 0) return { found: [], next: undefined, seen: 0 };

@@ -94,6 +94,7 @@ export class MemoryNode implements NodeApi {
   readonly members = memoryMembers(['n1', 'n2', 'n3']);
   /** Without peers. */
   readonly messages = new MessageExchange({
+    floorMs: () => 0,
     id: this.id,
     incarnation: this.incarnation,
     valueBytesMax: 1 << 20,

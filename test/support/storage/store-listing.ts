@@ -21,7 +21,7 @@ export function countReads(disk: SimDisk): () => number {
 
 /** The keys that the filter for a prefix lets pass in a store of 16 partitions, sorted. */
 export async function keysUnder(store: Store, prefix: string, limit = 100): Promise<string[]> {
-  const filter = { prefix: bytesOf(prefix), hasTags: false, tokens: [] };
+  const filter = { prefixes: [bytesOf(prefix)], hasTags: false, tokens: [] };
   const keys: string[] = [];
   let ranges: TokenRange[] = Array.from({ length: 16 }, (_, partition) => treeRange(treeRoot(partition), 16));
   for (;;) {

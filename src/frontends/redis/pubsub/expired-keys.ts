@@ -2,8 +2,8 @@
  * Detects when keys expire, even if no client reads them. This drives the keyspace event `expired` and the invalidation of client-side
  * caches.
  *
- * While `expired` events or broadcast tracking are enabled, the node tracks the expiry of every key. It scans all keys once, and then
- * follows the change notifications of all nodes.
+ * While `expired` events or broadcast tracking are enabled, the node tracks the expiry of every key. It scans the keys with an expiry
+ * once, and then follows the change notifications of all nodes. After a gap in these, it scans only the recently written keys.
  *
  * Each node invalidates the caches of its own clients, but only one node raises the event. The key's first live replica raises it and
  * announces this to all other nodes. If the announcement does not arrive in time, the next replica takes over. So, except during a network
@@ -13,7 +13,7 @@
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { ScanPlace } from '../../../replica/requests/request-outcomes.ts';
+import type { ScanOutcome, ScanPlace } from '../../../replica/requests/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 
 interface Server {
@@ -38,6 +38,9 @@ const bucketMs = 50;
 /** How long a replica waits for the previous replica to raise the event. */
 const delayPerRankMs = 1_000;
 const retryMs = 500;
+/** If gaps keep occurring, the pause after a scan is this many times its duration, up to `restMsMax`. */
+const restFactor = 9;
+const restMsMax = 10_000;
 /** The maximum delay of one timer. Node's timers overflow at 2^31 ms. */
 const delayMsMax = 2 ** 30;
 /** The maximum number of tracked keys. Each uses about 200 bytes. */
@@ -51,6 +54,8 @@ export class ExpiredKeys implements KeyNewsListener {
   readonly #buckets = new Map<number, Set<string>>();
   #followsAll = false;
   #isScanning = false;
+  /** The earliest timestamp that the next scan must cover; undefined if no scan is due. */
+  #dueFromMs: number | undefined;
 
   constructor(server: Server, options: ExpiredKeysOptions) {
     this.#server = server;
@@ -69,7 +74,7 @@ export class ExpiredKeys implements KeyNewsListener {
     this.#followsAll = isWanted;
     if (!isWanted) return this.#server.node.messages.keyNews.end(this);
     void this.#server.node.messages.keyNews.listen(this);
-    void this.#scan();
+    this.onGap(0);
   }
 
   onChange(key: Uint8Array, expiresAtMs: number | undefined): void {
@@ -77,8 +82,9 @@ export class ExpiredKeys implements KeyNewsListener {
     else this.expect(key, expiresAtMs);
   }
 
-  onGap(): void {
-    void this.#scan();
+  onGap(fromMs: number): void {
+    this.#dueFromMs = Math.min(fromMs, this.#dueFromMs ?? Infinity);
+    if (!this.#isScanning) void this.#scanWhileDue();
   }
 
   /** Schedules a check of a key for the time at which it expires. */
@@ -152,13 +158,30 @@ export class ExpiredKeys implements KeyNewsListener {
     else after(delayPerRankMs * rank + (isLate ? delayPerRankMs / 2 : 0), tell);
   }
 
-  /** Scans for keys with an expiry, and yields between pages. */
-  async #scan(): Promise<void> {
-    if (this.#isScanning) return;
+  get #isDue(): boolean {
+    return this.#dueFromMs !== undefined;
+  }
+
+  /** A gap during a scan needs another scan, since the first may have passed the changed keys. */
+  async #scanWhileDue(): Promise<void> {
+    const { wallNow } = this.#server;
     this.#isScanning = true;
+    while (this.#dueFromMs !== undefined && this.#followsAll) {
+      const [fromMs, beganAtMs] = [this.#dueFromMs, wallNow()];
+      this.#dueFromMs = undefined;
+      await this.#scan(fromMs);
+      const restMs = Math.min(restMsMax, Math.max(0, restFactor * (wallNow() - beganAtMs)));
+      if (fromMs > 0 && this.#isDue) await this.#sleep(restMs);
+    }
+    this.#isScanning = false;
+  }
+
+  /** Scans for keys with an expiry that were written from a time on, until no more keys can be tracked. Yields between pages. */
+  async #scan(expiringFromMs: number): Promise<void> {
+    const request = { expiringFromMs, limit: clientLimits.keysPageMax, cutsGroups: true };
     let from: ScanPlace | undefined = { high: 0, low: 0 };
-    while (from !== undefined && this.#followsAll) {
-      const page = await this.#server.node.scan({ from, limit: clientLimits.keysPageMax, cutsGroups: true });
+    while (from !== undefined && this.#followsAll && this.#expiries.size < keysMax) {
+      const page: ScanOutcome = await this.#server.node.scan({ ...request, from });
       if (page.kind === 'page') {
         const nowMs = this.#server.wallNow();
         for (const { key, digest } of page.entries) {
@@ -166,9 +189,11 @@ export class ExpiredKeys implements KeyNewsListener {
         }
         from = page.next;
       }
-      const restMs = page.kind === 'page' ? 0 : retryMs;
-      if (from !== undefined) await new Promise<void>((resolve) => this.#server.after(restMs, resolve));
+      if (from !== undefined) await this.#sleep(page.kind === 'page' ? 0 : retryMs);
     }
-    this.#isScanning = false;
+  }
+
+  #sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.#server.after(delayMs, resolve));
   }
 }
