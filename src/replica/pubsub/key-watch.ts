@@ -1,9 +1,9 @@
 /**
- * Key watches for blocking commands: notifies a waiting client when a key gets a new version, written through any node.
+ * Key watches for blocking commands: notifies a waiting client when a key gets a new version, whichever node coordinated the write.
  *
- * The client's node sends a long poll to every replica, naming the version that it knows, and a replica replies once it has a different
- * version. An acknowledged write is on enough replicas, and each poll names the known version. So every change is noticed, even between two
- * polls, or while a replica restarts. A key that does not change costs only an occasional repeated poll.
+ * The client's node sends a long poll to every replica. The poll carries the last known version, and the replica replies as soon as it
+ * holds a different version. Because polls compare versions, and an acknowledged write is on a quorum of replicas, no change is missed,
+ * even if it happens between two polls or while a replica restarts. A key that does not change costs only an occasional repeated poll.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -29,9 +29,9 @@ export interface KeyWatchOptions {
   readonly clockReading: () => HlcTime;
   readonly peerIncarnation: (peer: NodeId) => number | undefined;
   readonly ownersOf: (token: Token) => readonly NodeId[];
-  /** True if a peer supports watch requests; nodes of compatibility level 1 don't. Undefined before its first heartbeat. */
+  /** Whether a peer supports watch requests; nodes at compatibility level 1 don't. Undefined until the peer's first heartbeat arrives. */
   readonly takesQuestions: (peer: NodeId) => boolean | undefined;
-  /** The versions that this node's store holds under a list of tokens. */
+  /** Returns the fingerprints of the versions that the local store holds for these tokens. */
   readonly fingerprints: (tokens: readonly number[]) => MaybePromise<Fingerprints>;
 }
 
@@ -39,11 +39,11 @@ export interface KeyWatchOptions {
 interface Watched {
   readonly token: Token;
   readonly listeners: Set<() => void>;
-  /** The replicas with a pending poll, and the version that each reported last. */
+  /** The replicas with a pending poll, each with the last known version that was sent in its poll. */
   readonly asked: Map<NodeId, Fingerprints>;
 }
 
-/** A pending poll at this node. */
+/** A long poll that this node has received and not yet answered. */
 interface WatchQuestion extends Pick<WatchRequest, 'token' | 'known'> {
   readonly answer: (held: Fingerprints) => void;
 }
@@ -51,11 +51,11 @@ interface WatchQuestion extends Pick<WatchRequest, 'token' | 'known'> {
 export class KeyWatch {
   readonly #options: KeyWatchOptions;
   readonly #calls: RemoteCalls;
-  /** The watched keys, by their tokens as text. */
+  /** The watched keys, indexed by the text form of their tokens. */
   readonly #watched = new Map<string, Watched>();
-  /** Polls that could not be sent, with the known versions. */
+  /** For each replica, the watched keys whose polls could not be delivered, each with its last known version. */
   readonly #missed = new Map<NodeId, Map<Watched, Fingerprints>>();
-  /** The pending polls, by the lower halves of their tokens. */
+  /** The polls that this node has not yet answered, indexed by the lower half of the key's token. */
   readonly #questions = new Map<number, Set<WatchQuestion>>();
 
   constructor(options: KeyWatchOptions) {
@@ -64,8 +64,8 @@ export class KeyWatch {
   }
 
   /**
-   * Calls `onNews` once a replica holds a version other than `known`, and after each further version. See `NodeApi.watch` for its use.
-   * Returns the function that cancels the watch.
+   * Calls `onNews` when a replica holds a version other than `known`, and again for each further version. Returns a function that cancels
+   * the watch. See `NodeApi.watch` for usage.
    */
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void {
     const token = tokenOf(key);
@@ -76,7 +76,7 @@ export class KeyWatch {
     const fingerprint = fingerprintOf(known);
     const isBehind = [...watched.asked.values()].some((told) => !told.isSame(0, fingerprint));
     this.#askOwners(watched, fingerprint);
-    // A replica reported another version before this client started to listen.
+    // A replica has already reported a version other than `known`, so notify the new listener now.
     if (isBehind) void Promise.resolve().then(() => watched.listeners.has(onNews) && onNews());
     return () => {
       watched.listeners.delete(onNews);
@@ -96,7 +96,7 @@ export class KeyWatch {
     }
   }
 
-  /** Called when a peer is up again. Sends it the polls that could not be sent while it was down. */
+  /** Called when a peer is up again. Resends the polls that could not be delivered while it was down. */
   onPeerUp(peer: NodeId): void {
     const missed = this.#missed.get(peer) ?? [];
     this.#missed.delete(peer);
@@ -119,7 +119,7 @@ export class KeyWatch {
     for (const question of this.#questions.get(token.low) ?? []) this.#look(question);
   }
 
-  /** Answers a node that watches a key. */
+  /** Serves a long poll. Resolves when the local version of the key differs from `known`, or when the poll times out. */
   answer({ timeoutMs, token, known }: WatchRequest): Promise<FingerprintsReply> {
     return new Promise((resolve) => {
       const ofToken = this.#questions.get(token.low) ?? new Set();
@@ -137,7 +137,7 @@ export class KeyWatch {
         },
       };
       const cancelTimer = this.#options.clock.startTimer(timeoutMs, () => question.answer(known));
-      // Register the poll before reading the store, so that it also sees a version that arrives in between.
+      // Register the poll before reading the store, so that a version that arrives during the read is not missed.
       ofToken.add(question);
       this.#look(question);
     });
@@ -156,14 +156,16 @@ export class KeyWatch {
 
   #askOwners(watched: Watched, known: Fingerprints): void {
     for (const owner of this.#options.ownersOf(watched.token)) {
-      // A pending poll already names the replica's last version.
+      // A pending poll already reports the replica's next change, so no second poll is needed.
       if (!watched.asked.has(owner)) this.#ask(watched, owner, known);
     }
   }
 
   /**
-   * A poll stays pending after its last listener has left. Most watches are short, so polls start with a short timeout, which is raised
-   * only if the key stays unchanged: otherwise abandoned polls would pile up faster than they expire.
+   * Sends a long poll to one replica, and repeats it while the key has listeners.
+   *
+   * A poll stays pending until it times out, even after its last listener has left. Most watches are short, so a long timeout would let
+   * abandoned polls pile up. The timeout therefore starts short, and is raised only if the key stays unchanged.
    */
   #ask(
     watched: Watched,
@@ -216,7 +218,7 @@ export class KeyWatch {
     return Math.max(watchMsMin, Math.ceil((1_000 * this.#watched.size) / watchesPerSecond));
   }
 
-  /** Forgets a key without listeners, unless polls are pending: they serve the next client that watches the key. */
+  /** Forgets a key that has no listeners and no pending polls. Pending polls are reused by the next client that watches the key. */
   #dropIfUnused(watched: Watched): void {
     const { token, listeners, asked } = watched;
     if (listeners.size > 0 || asked.size > 0) return;

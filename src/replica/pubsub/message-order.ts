@@ -1,8 +1,9 @@
 /**
  * Restores the order in which one peer sent its pub/sub messages, and drops duplicates.
  *
- * Connections keep the order of frames, except that small frames may overtake a large one. So an early message waits for the messages
- * before it. A broken connection may lose messages permanently. They are skipped, at the latest when the next stream (connection) starts.
+ * A connection delivers frames in order, except that small frames may overtake a large frame. A message that arrives out of order is
+ * therefore buffered until its predecessors arrive. A broken connection may lose messages permanently. Lost messages are skipped, at the
+ * latest when the first message arrives on the next connection. Each connection has its own `stream` number.
  */
 
 /** The position of a message in its sender's order; see `PublishRequest`. */
@@ -14,15 +15,18 @@ export interface MessagePlace {
 export class MessageOrder<Item> {
   #stream = 0;
   #next = 1;
-  /** The items that wait for an earlier one, by number. */
+  /** The buffered out-of-order items, by sequence number. */
   readonly #held = new Map<number, Item>();
 
-  /** How many items wait for an earlier one. */
+  /** The number of buffered out-of-order items. */
   get waiting(): number {
     return this.#held.size;
   }
 
-  /** Returns the items that may be delivered now, in order: none if this item is early, a duplicate or too late. */
+  /**
+   * Accepts an item, and returns the items that can now be delivered, in order. Buffers the item if a predecessor is missing. Drops the
+   * item if it is a duplicate or has already been skipped.
+   */
   take({ stream, number }: MessagePlace, item: Item): Item[] {
     if (stream < this.#stream) return [];
     const before = stream > this.#stream ? this.giveUp() : [];
@@ -35,7 +39,7 @@ export class MessageOrder<Item> {
     return [...before, ...this.#ready()];
   }
 
-  /** Skips the missing messages, and returns the waiting ones. */
+  /** Skips the missing messages, and returns all buffered items in order. */
   giveUp(): Item[] {
     const [...numbers] = this.#held.keys();
     const items: Item[] = [];

@@ -1,4 +1,4 @@
-/** Counts pub/sub subscribers in the whole cluster: asks each node, and adds up the replies. */
+/** Counts pub/sub subscribers across the cluster, by querying each node and adding up the replies. */
 
 import type { NodeId } from '../../core/config.ts';
 import { matchesGlob } from '../../core/glob.ts';
@@ -7,9 +7,9 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { RemoteCalls } from '../peers/remote-calls.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
-/** Names are Latin-1 strings, with one character per byte. */
+/** A query for subscriber counts. Channel names and patterns are Latin-1 strings, with one character per byte. */
 export interface CensusQuestion extends Pick<SubscriptionsRequest, 'of' | 'names' | 'matching'> {
-  /** The nodes whose subscribers count; all by default. */
+  /** The nodes to query; all nodes by default. */
   readonly at?: readonly string[] | undefined;
 }
 
@@ -31,7 +31,7 @@ export class SubscriberCensus {
     this.#subscriptions = options.subscriptions;
   }
 
-  /** The number of subscribers for each name in the query, or for all names. */
+  /** Returns the number of subscribers for each name in the query, or for all names if the query lists none. */
   async take({ at, ...asked }: CensusQuestion): Promise<ReadonlyMap<string, number>> {
     const timeoutMs = replicaLimits.messageAnswerMs;
     const request = { kind: 'subscriptions', timeoutMs, ...asked } as const;
@@ -45,7 +45,7 @@ export class SubscriberCensus {
     return sumOf([...(isAsked(this.#id) ? [this.answer(request)] : []), ...ofPeers.flat()]);
   }
 
-  /** Returns this node's own counts. */
+  /** Returns the subscriber counts on this node alone. */
   answer({ kind, of, names, matching }: SubscriptionsRequest): SubscriptionsReply {
     const counts = this.#subscriptions.counts(of, names);
     const pattern = matching === undefined ? undefined : bytesOf(matching);

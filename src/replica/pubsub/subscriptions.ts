@@ -1,4 +1,6 @@
-/** The pub/sub listeners on this node: subscribers by channel, by pattern and by sharded channel, and the node's internal listeners. */
+/**
+ * The pub/sub listeners on this node: clients' subscriptions to channels, patterns and sharded channels, and the node's internal listeners.
+ */
 
 import { matchesGlob } from '../../core/glob.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
@@ -7,12 +9,13 @@ import { allChannels, ChannelCounts } from './channel-filter.ts';
 
 export interface Subscriber {
   /**
-   * Receives a message, with the pattern if it matched one. Must not throw. If it returns false, the message is not counted as delivered.
+   * Receives a message. `pattern` is set if the message matched a pattern subscription. Returning false excludes this delivery from the
+   * delivery count. Must not throw.
    */
   receive(message: ChannelMessage, pattern: Uint8Array | undefined): unknown;
 }
 
-/** The kind of listener that a message is for: a client's subscription, or the frontend of a node. */
+/** The kind of a listener: a client's subscription, or `nodes` for a frontend that listens for internal messages between nodes. */
 export type ListenerKind = SubscriptionKind | 'nodes';
 
 interface Subscribed {
@@ -47,8 +50,8 @@ export class Subscriptions {
   }
 
   /**
-   * Names with the number of their subscribers: the given names, even without subscribers, or all names that
-   * have subscribers.
+   * Returns the subscriber count of each name in `names`, including counts of zero. Without `names`, covers all names that have
+   * subscribers.
    */
   counts(
     kind: SubscriptionKind,
@@ -82,7 +85,7 @@ export class Subscriptions {
       .length;
   }
 
-  /** The subscribers that get a message, each with the pattern if it matched one. */
+  /** Returns the subscribers that should receive a message. Each pattern subscriber is paired with the pattern that matched. */
   receiversOf({
     channel,
     isSharded,

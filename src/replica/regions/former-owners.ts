@@ -1,7 +1,8 @@
 /**
- * When keys move to this region from their former home region, tracks how many replicas of that region this node has synced with since they
- * stopped accepting updates. The last versions chosen by Paxos are on a majority of those replicas, but perhaps not on the first replica
- * asked.
+ * Tracks this node's progress while keys move to this region from their former home region (the region that executed their writes).
+ *
+ * For each partition, it records the former region's replicas that this node has synced with since that region stopped accepting updates.
+ * One replica is not enough: the last versions chosen by Paxos are only guaranteed to be on a majority of the replicas.
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
@@ -21,14 +22,14 @@ export class FormerOwners {
     this.#compared.get(partition)?.add(owner);
   }
 
-  /** The next replica to ask about a partition; undefined if enough were asked, or no other replica is up. */
+  /** The next replica to sync a partition with; undefined if enough replicas have been synced, or if no further replica is up. */
   next(partition: number, up: readonly NodeId[]): NodeId | undefined {
     const compared = this.#compared.get(partition);
     if (compared === undefined || compared.size >= this.#needed) return undefined;
     return up.find((owner) => !compared.has(owner));
   }
 
-  /** Whether this node has all chosen versions. */
+  /** Whether every partition has been synced with a prepare quorum, so that this node has all versions chosen by Paxos. */
   get areEnough(): boolean {
     return [...this.#compared.values()].every(({ size }) => size >= this.#needed);
   }

@@ -1,13 +1,15 @@
 /**
  * Moves keys to another home region (core/ring/prefix-homes.ts). A key's home region is the region that runs its consensus and executes its
- * writes. Each stage is a new version of one region's cluster record, which the other region then copies. Until it has copied that version,
- * the regions exchange no records, because their settings differ.
+ * writes. A region starts each stage of a move by writing a new version of its cluster record, and the other region then copies the change.
+ * Until the change is copied, the regions' settings differ, so replication between them pauses.
  *
- * 1. The former home finishes the updates in flight, so that no write intent is left.
- * 2. The former home stops: a replica that has switched to this cluster record makes no Paxos promise for the keys. Once a prepare quorum
- *    has stopped, nothing can be chosen there, and its clocks are past all earlier updates.
- * 3. The new home fetches the records that it lacks from a prepare quorum of the former home (region-anti-entropy.ts). It starts to serve
- *    the keys once an accept quorum of its own replicas has them.
+ * 1. The former home region finishes its updates in flight, so that no write intent is left.
+ *
+ * 2. The former home region stops consensus: a replica that has applied the new cluster record makes no Paxos promises for the keys. Once a
+ *    prepare quorum has applied it, no value can be chosen in that region, and the region's clocks are later than all its updates.
+ *
+ * 3. The new home region fetches its missing records from a prepare quorum of the former home region (region-anti-entropy.ts). It starts to
+ *    serve the keys once an accept quorum of its own replicas has those records.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -36,9 +38,9 @@ export class HomeMoves {
     this.#options = options;
   }
 
-  /** The next edit of the cluster record that is due because of a move, or of a change in another region; undefined if there is none. */
+  /** Returns the next edit of the cluster record that a move, or a change in another region, requires; undefined if no edit is needed. */
   dueEdit(record: ClusterRecord): RecordEdit | undefined {
-    // Home regions keep moving even during a membership change.
+    // Moves of keys between regions continue even during a membership change.
     return this.#nextMove(record) ?? this.#options.peers.dueEdit(record);
   }
 
@@ -48,20 +50,20 @@ export class HomeMoves {
     const { homes = [], here } = regions;
     const { peers, nodeClock, config } = this.#options;
     const told = peers.records.flatMap((other) => other.regions?.homes ?? []);
-    // Timestamps here continue from `sinceMs`, so it may be ahead of the clock by at most the allowed skew.
+    // Adopting an entry advances this node's clock to its `sinceMs`, so wait while that time is further ahead than the allowed clock skew.
     const latestMs = nodeClock.wallNow + config.timing.clockSkewMsMax;
     const known = told.filter((entry) => !isBeingGiven(entry) && entry.sinceMs <= latestMs);
     const later = laterOf(homes, known);
     if (JSON.stringify(later) !== JSON.stringify(homes)) return (present) => withHomes(present, later);
     if (!homes.some((entry) => isDueIn(entry, here)) || !this.#isKnown(record)) return undefined;
-    // Later than every timestamp that this node knows.
+    // The time passed as `sinceMs` is later than every timestamp that this node has seen.
     const next = movedOn(regions, nodeClock.last.wallMs + 1);
     return (present) => withHomes(present, next);
   }
 
   /**
-   * Whether all live members have switched to this cluster record and have finished its stage of the move. They must include a quorum of
-   * each partition.
+   * Whether all live members have applied this cluster record and finished the current stage of the move. The live members must include a
+   * quorum of every partition's replicas.
    */
   #isKnown({ version, members, owners }: ClusterRecord): boolean {
     const { isUp, conditionOf, config } = this.#options;
@@ -78,7 +80,10 @@ export class HomeMoves {
   }
 }
 
-/** Applies the home regions of a cluster record. Later writes here get timestamps above all updates in the former homes. */
+/**
+ * Applies the home regions in a cluster record. Also advances the clock, so that new local writes get later timestamps than all updates in
+ * the former home regions.
+ */
 export function followHomes(
   record: ClusterRecord,
   homes: Pick<Homes, 'follow'>,

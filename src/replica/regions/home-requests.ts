@@ -2,12 +2,13 @@
  * Forwards client requests to the home region of their keys (the region that executes their writes), and serves the requests that other
  * regions forward here.
  *
- * A request is forwarded whole, in its frontend's own encoding, and the same frontend runs it in the home region. So it takes one round
- * trip between regions, and reads all values locally. It is sent at most once. The receiving node ignores duplicates, and never forwards it
- * again: if the keys have moved to another region meanwhile, nothing is changed.
+ * A request is forwarded whole, in its frontend's own encoding, and the same frontend runs it in the home region. So a request needs only
+ * one round trip between regions, and all its reads happen in the home region. A request is sent at most once. The receiving node ignores
+ * duplicates, and never forwards a request a second time. If the keys have moved to another region meanwhile, the request fails and changes
+ * nothing.
  *
- * When a node becomes unreachable, the outcome of requests to it is unknown, and the requests that it forwarded here are cancelled if they
- * are still waiting.
+ * When a peer becomes unreachable, the requests sent to it have an unknown outcome. The requests received from it are cancelled if they are
+ * still waiting.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -25,21 +26,21 @@ import type { WaitingClient } from '../requests/admission-gate.ts';
 import type { Refusal } from '../requests/version-check.ts';
 import { regionLimits } from './region-limits.ts';
 
-/** A client in another region, while its request is in flight. */
+/** The client of a request that another region has forwarded to this node. */
 export interface DistantClient extends WaitingClient {
-  /** Called once when the client has disconnected, or its node can't be reached. */
+  /** Called once, when the client disconnects or its node becomes unreachable. */
   onGone: () => void;
 }
 
-/** Runs a forwarded request. Resolves to the reply, in the service's own encoding. */
+/** A frontend's handler for forwarded requests. Resolves to the reply, in the frontend's own encoding. */
 export type HomeService = (content: Uint8Array, client: DistantClient) => Promise<Uint8Array>;
 
 export interface HomeRequest {
   readonly service: string;
-  /** Any key of the request. The request goes to a replica of this key if possible. */
+  /** Any one of the request's keys. The request is sent to a replica of this key if possible. */
   readonly key: Uint8Array;
   readonly content: Uint8Array;
-  /** The default is long enough for all requests except blocking ones. */
+  /** How long to wait for the reply. The default is long enough for any non-blocking request. */
   readonly timeoutMs?: number | undefined;
   /** Aborts when the client disconnects. */
   readonly signal?: AbortSignal | undefined;
@@ -49,30 +50,36 @@ type Refused = { readonly kind: 'refused' } & Refusal;
 
 export type HomeAnswer =
   | { readonly kind: 'answered'; readonly content: Uint8Array }
-  /** Nothing was changed. */
+  /** The request was refused, and changed nothing. */
   | Refused
   /** The request may have run, or may still run. */
   | { readonly kind: 'unknown'; readonly message: string };
 
 /** The frontends' interface for forwarding requests to the home region. */
 export interface HomeApi {
-  /** Whether some keys have another region as their home. Read for every request. */
+  /** Whether any key's home region is another region. This flag is checked on every request. */
   readonly isAway: boolean;
-  /** The home region of a key, or of its group's record; undefined if that is this region, or the key is active-active. */
+  /**
+   * The home region of a key, given its record key (for a grouped key, the key of the group's record). Undefined if the home region is this
+   * region, or if the key is active-active.
+   */
   awayOf(record: Uint8Array): string | undefined;
-  /** The default home region, if it is not this region. */
+  /** The default home region; undefined if it is this region. */
   readonly usual: string | undefined;
-  /** Runs a request in that region, at most once. Never rejects. */
+  /** Runs a request in `region`, at most once. Never rejects. */
   send(region: string, request: HomeRequest): Promise<HomeAnswer>;
-  /** Registers the handler for a service's requests from other regions. */
+  /** Registers the handler for the requests that other regions forward to `service`. */
   serve(service: string, carryOut: HomeService): void;
 }
 
 export type LifeOfPeer = Pick<PeerIdentity, 'id' | 'incarnation'>;
 
-/** Requests to nodes of other regions. */
+/** Finds nodes in other regions, and sends requests to them. */
 export interface RegionWays {
-  /** The live nodes of a region, replicas of the key first. Just after this node has started, waits briefly for a first contact. */
+  /**
+   * Returns the live nodes of a region, with the key's replicas first. If this node has just started, waits briefly for its first contact
+   * with the region.
+   */
   nodesFor(region: string, key: Uint8Array): Promise<readonly NodeId[]>;
   ask(peer: NodeId, request: ForwardRequest | ForwardEnd, timeoutMs: number, onResult: OnResult): void;
 }
@@ -126,7 +133,7 @@ export class HomeRequests implements HomeApi {
       if (answer === 'not sent') continue;
       this.#observer.count(`home.${answer.kind}`);
       if (answer.kind !== 'refused') return answer;
-      // That peer has changed nothing, so it is safe to try another.
+      // A refused request changes nothing, so it is safe to retry on another peer.
       refusal = answer;
     }
     if (refusal.code === 'HOME_AWAY') this.#observer.count('home.away');
@@ -143,7 +150,7 @@ export class HomeRequests implements HomeApi {
       this.#ways.ask(peer, { kind: 'forward-end', number }, homeAnswerMsMax, () => undefined);
     };
     return new Promise((resolve) => {
-      // A request that can't be sent gets its result before `ask` returns.
+      // If the request can't be sent, `ask` calls the callback synchronously.
       let isLeaving = true;
       let hasLeft = true;
       const request = { kind: 'forward', timeoutMs, number, service, content } as const;
@@ -154,7 +161,7 @@ export class HomeRequests implements HomeApi {
           return;
         }
         const answer = answerOf(peer, result);
-        // The peer may only have stalled. Tell it to drop the request if that has not started.
+        // The peer may only have stalled, so tell it to cancel the request unless execution has started.
         if (answer.kind === 'unknown') end();
         resolve(answer);
       });
@@ -165,7 +172,7 @@ export class HomeRequests implements HomeApi {
     });
   }
 
-  /** Serves a peer of another region. Returns undefined for a duplicate request. Never rejects. */
+  /** Serves a request from a node in another region. Returns undefined for a duplicate request. Never rejects. */
   answer(from: PeerIdentity, request: ForwardRequest | ForwardEnd): Promise<Reply> | undefined {
     const arrivals = this.#arrivalsFrom(from);
     if (request.kind === 'forward-end') {
@@ -178,12 +185,14 @@ export class HomeRequests implements HomeApi {
     }
     const carryOut = this.#services.get(request.service);
     if (carryOut === undefined) {
-      return Promise.resolve(refused('NOT_READY', `this node takes no requests for ${request.service} yet`));
+      return Promise.resolve(
+        refused('NOT_READY', `this node is not ready to serve forwarded ${request.service} requests`),
+      );
     }
     const { length } = request.content;
     if (this.#bytesHere > 0 && this.#bytesHere + length > regionLimits.homeRequestBytesMax) {
       return Promise.resolve(
-        refused('OVERLOADED', 'too many bytes of requests from other regions are in flight'),
+        refused('OVERLOADED', 'the memory limit for requests forwarded from other regions has been reached'),
       );
     }
     return this.#carryOut(request, { carryOut, arrivals });
@@ -201,7 +210,7 @@ export class HomeRequests implements HomeApi {
       const answer = await carryOut(content, client);
       assert(
         answer.length <= regionLimits.homeContentBytesMax,
-        'the answer to another region fits into a message',
+        'the reply to a forwarded request must fit in one frame',
       );
       return { kind: 'forwarded', content: answer };
     } catch (error) {
@@ -217,14 +226,14 @@ export class HomeRequests implements HomeApi {
     }
   }
 
-  /** A node of another region can't be reached any more. */
+  /** Called when a node in another region becomes unreachable. Treats the clients of its forwarded requests as disconnected. */
   lost({ id, incarnation }: LifeOfPeer): void {
     const arrivals = this.#arrivals.get(id);
     if (arrivals?.incarnation !== incarnation) return;
     for (const client of arrivals.clients.values()) client.leave();
   }
 
-  /** The requests of a peer's current incarnation; undefined if the given incarnation is an earlier one. */
+  /** Returns the state of the requests received from this incarnation of a peer; undefined if a newer incarnation is known. */
   #arrivalsFrom({ id, incarnation }: PeerIdentity): Arrivals | undefined {
     const known = this.#arrivals.get(id);
     if (known !== undefined && known.incarnation >= incarnation) {
@@ -248,12 +257,12 @@ class ClientFarAway implements DistantClient {
   }
 }
 
-/** The requests from one incarnation of a peer. */
+/** Tracks the requests received from one incarnation of a peer, to detect duplicates and to cancel requests. */
 class Arrivals {
   readonly incarnation: number;
   /** The clients of the requests in flight, by request number. */
   readonly clients = new Map<number, ClientFarAway>();
-  /** All requests up to this number have arrived, or would be too late. */
+  /** Every request up to this number has either arrived or is considered lost. */
   #upTo = 0;
   readonly #ahead = new Set<number>();
 
@@ -261,11 +270,11 @@ class Arrivals {
     this.incarnation = incarnation;
   }
 
-  /** False for a duplicate. */
+  /** Records the arrival of a request. Returns false if it is a duplicate, or was already considered lost. */
   isNew(number: number): boolean {
     if (number <= this.#upTo || this.#ahead.has(number)) return false;
     this.#ahead.add(number);
-    // A lost request would leave a gap for ever.
+    // Skip the gap once too many later requests have arrived. Otherwise a lost request would make `#ahead` grow without bound.
     if (this.#ahead.size > regionLimits.homeRequestsAhead) this.#upTo = Math.min(...this.#ahead) - 1;
     while (this.#ahead.delete(this.#upTo + 1)) this.#upTo++;
     return true;

@@ -2,12 +2,13 @@
  * Anti-entropy between regions (see anti-entropy-session.ts): fetches the records that the other region has and this region lacks.
  *
  * For each partition, one replica fetches the records and forwards them to the other local replicas, so that only one copy crosses between
- * regions. That is the first replica that is up, reaches the other region, can store records, and is authoritative ("vouches") for the
- * partition, which means that it has lost no acknowledged write. A replica that is being rebuilt fetches from the other region too, but
- * only after it has synced with the local replicas that precede it in this order. By then it has little left to fetch.
+ * regions. The fetching replica is the first in the partition's replica list that is up, can reach the other region, can store records, and
+ * is authoritative. A replica is authoritative ("vouches") for a partition if it has lost no acknowledged write there. A replica that is
+ * being rebuilt also fetches from the other region, but only after it has synced with the local replicas that rank before it. By then it
+ * has little left to fetch.
  *
- * Before keys move here, each replica syncs with a prepare quorum of their former home region. So each replica has the last versions that
- * Paxos chose there.
+ * Before keys move to this region, each local replica syncs with a prepare quorum of their former home region (the region that ran their
+ * consensus). This gives each replica the last versions that Paxos chose there.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -50,11 +51,11 @@ export class RegionHealing {
   readonly #owned: readonly number[];
   readonly #pace: AntiEntropyPace;
   /**
-   * When this node last had everything that the other region has in a partition, in monotonic time. There is at most one other region
+   * For each partition, the monotonic time up to which this node has all of the other region's records. There is at most one other region
    * (`regionsMax`).
    */
   readonly #comparedAtMs = new Map<number, number>();
-  /** The replicas of the former home region, which are asked before keys move here. */
+  /** Tracks which replicas of the former home region this node has synced with, while keys move to this region. */
   readonly #formerOwners: FormerOwners;
 
   constructor(options: RegionHealingOptions) {
@@ -84,7 +85,7 @@ export class RegionHealing {
   /** The replication lag of the partitions that this node compares with the other region; undefined if there are none. */
   get lag(): RegionLag | undefined {
     const { nodeContext, regions } = this.#options;
-    // Records with timestamps ahead of the local clock are not fetched yet.
+    // Records with timestamps ahead of the local clock are not fetched yet, so add the other region's clock offset to the lag.
     const nowMs = nodeContext.clock.monotonicNow() + Math.max(0, regions.clockAheadMs);
     const ages = [...this.#lookedFor()].map(
       (partition) => nowMs - (this.#comparedAtMs.get(partition) ?? -Infinity),
@@ -118,14 +119,14 @@ export class RegionHealing {
       const up = region.ownersOf(partition).filter((owner) => regions.isUp(owner));
       const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
       if (former === undefined && !lookedFor.has(partition)) continue;
-      // To become authoritative again, this node needs replies from several replicas.
+      // To become authoritative again, this node must sync with several replicas, so prefer a replica that it still needs.
       const peer = former ?? up.find((owner) => vouching.needs(partition, owner)) ?? up[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
     return byPeer;
   }
 
-  /** The partitions that this node compares with other regions, on behalf of all replicas here. */
+  /** The partitions that this node compares with the other region on behalf of all local replicas. */
   #lookedFor(): ReadonlySet<number> {
     const { nodeContext, vouching, health, condition } = this.#options;
     const { config, placement, isUp } = nodeContext;
@@ -139,7 +140,7 @@ export class RegionHealing {
       const isWhole = (owner: NodeId): boolean =>
         owner === config.id ? vouching.vouchesFor(partition) : health.conditionOf(owner)?.vouches !== false;
       const takers = presentOwners(placement, partition).filter(takesRecords);
-      // During a network partition between the regions, one replica must still report the lag.
+      // If no replica can reach the other region, choose a replica anyway, so that the lag is still reported.
       const able = takers.some(reachesRegion) ? takers.filter(reachesRegion) : takers;
       const order = [...able.filter(isWhole), ...able.filter((owner) => !isWhole(owner))];
       const place = order.indexOf(config.id);
@@ -160,8 +161,8 @@ export class RegionHealing {
     const { config, clock, nodeClock, observer } = nodeContext;
     const incarnation = regions.incarnationOf(peer);
     const beganAtMs = clock.monotonicNow();
-    // A comparison skips recent versions, so it counts for the move only once the former home's last versions are old enough to be
-    // included.
+    // A comparison skips versions younger than `settleMs`. So it advances a move only if the former home region's last versions are older
+    // than that.
     const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
     const isForHome = latestMs >= (this.#homes?.formerHomes.get(region.name) ?? Infinity);
     const session = new AntiEntropySession({

@@ -1,13 +1,13 @@
 /**
- * Stores records from another region on all their replicas here. The receiving node passes each record on to the other replicas, so that
- * only one copy crosses between regions.
+ * Stores records from another region on all their replicas in this region. The receiving node forwards each record to the other replicas,
+ * so that only one copy crosses between regions.
  *
- * After keys have moved here, the other region may still write them until it learns of the move. Such late writes are not merged directly:
- * a consensus round incorporates them. A late write that is part of a multi-key transaction is dropped, because some of the transaction's
- * keys may have changed here.
+ * After keys have moved to this region, the other region may keep writing them until it learns of the move. These "late writes" are not
+ * merged directly: they are applied through a consensus round. A late write that is part of a multi-key transaction is dropped, because
+ * some of the transaction's keys may have changed in this region.
  *
- * Write intents of transactions are not stored, because they arrive in no particular order relative to their transaction record, and a key
- * could revert to an older value. Instead, the intent's before image is stored until the resolved version arrives.
+ * Write intents are not stored. An intent and its transaction record may arrive in either order, so storing the intent could make a key
+ * revert to an older value. Instead, the key's value from before the transaction is stored until the resolved version arrives.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -20,14 +20,14 @@ import { partitionOf } from '../../core/ring/token.ts';
 import type { PutRequest, RefusedRecord, StoredReply } from '../../protocol/messages.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
 
-/** A record for one of its replicas, and its index among the records that arrived. */
+/** A record to be stored on one replica, with its index in the received batch. */
 interface Share {
   readonly index: number;
   readonly record: StoredRecord;
 }
 
 interface Stored {
-  /** How many replicas hold each record. */
+  /** For each record, the number of replicas that hold it. */
   readonly holders: readonly number[];
   /** Records that this node refused. */
   readonly refusals: readonly RefusedRecord[];
@@ -37,15 +37,15 @@ export class RegionArrivals {
   readonly #nodeContext: NodeContext;
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
-  /** `onStored` gets all records that were passed to replicas here. */
+  /** `onStored` is called with each batch of records after the batch has been sent to the local replicas. */
   constructor(nodeContext: NodeContext, onStored: (records: readonly StoredRecord[]) => void) {
     this.#nodeContext = nodeContext;
     this.#onStored = onStored;
   }
 
   /**
-   * Stores records that this node has fetched. Resolves to the records that this node refused. Other replicas that miss a record fetch it
-   * from this node later.
+   * Stores records that this node has fetched, and resolves to the records that it refused. If another replica misses a record, that
+   * replica fetches it from this node later.
    */
   async keep(fetched: readonly StoredRecord[], from: NodeId): Promise<readonly RefusedRecord[]> {
     return (await this.#store(fetched, from)).refusals;
@@ -56,14 +56,15 @@ export class RegionArrivals {
     const { w } = this.#nodeContext.config.quorum;
     const { holders } = await this.#store(records, from, pages);
     const refusals = holders.flatMap((count, index): RefusedRecord | readonly [] =>
-      count >= w ? [] : { index, code: 'QUORUM_NOT_MET', message: `${count} of ${w} replicas have it` },
+      count >= w ? [] : { index, code: 'QUORUM_NOT_MET', message: `stored on ${count} of ${w} replicas` },
     );
     return { kind: 'stored', count: records.length, refusals };
   }
 
   /**
-   * Resolves once every live replica has replied. Late writes do not count as refused, since this region is not missing data without them.
-   * Anti-entropy finds them again until a round has dealt with them.
+   * Stores the records on their replicas, and resolves once every live replica has replied. Late writes are never reported as refused,
+   * because they are not data that this region is missing. Anti-entropy keeps fetching a late write until a consensus round has applied or
+   * overridden it.
    */
   async #store(arrived: readonly StoredRecord[], from: NodeId, pages?: readonly RunPage[]): Promise<Stored> {
     const { homes, siblingKeys, observer } = this.#nodeContext;
@@ -84,11 +85,11 @@ export class RegionArrivals {
     };
   }
 
-  /** Runs a consensus round that incorporates a late write, or overrides it. Resolves to whether an accept quorum holds the result. */
+  /** Runs a consensus round that applies a late write or overrides it. Resolves to true if an accept quorum holds the result. */
   async #agreeOn(record: StoredRecord, { sinceMs, isPartOfTransaction }: LateVersion): Promise<boolean> {
     const { agreement, nodeClock, config } = this.#nodeContext;
     if (!isPartOfTransaction) return await agreement.adopt(record, sinceMs);
-    // Rewrite the current value with a ballot above the late write.
+    // Override the late write, by rewriting the current value with a ballot that is later than the write's timestamp.
     if (!nodeClock.observe(record)) return false;
     const place = { ...keyBytes(record.key.slice()), token: record.token };
     return (await agreement.settle(place, config.timing.requestTimeoutMs)) !== undefined;
@@ -111,7 +112,7 @@ export class RegionArrivals {
         if (!refused.has(at)) holders[index] = (holders[index] ?? 0) + 1;
       }
     };
-    // Store locally first: the other replicas fetch missing pages from this node.
+    // Store locally first, because the other replicas fetch any missing pages of large values from this node.
     const own = shares.get(config.id) ?? [];
     const refusals = own.length === 0 ? [] : await this.#keepOwn(own, from, pages);
     count(own, refusals);
@@ -136,7 +137,7 @@ export class RegionArrivals {
     return await replica.put(runOf(recordsOf(share), checksum, pages), { origin });
   }
 
-  /** Resolves to the records that the replica refused. */
+  /** Sends records to a replica in this region. Resolves to the records that it refused. */
   #sendTo(owner: NodeId, share: readonly Share[]): Promise<readonly RefusedRecord[]> {
     const { checksum, config } = this.#nodeContext;
     return new Promise((resolve) => {
@@ -149,7 +150,7 @@ export class RegionArrivals {
         timeoutMs: config.timing.requestTimeoutMs,
         onResult: (_, result) => {
           if (result.kind === 'stored') return resolve(result.refusals);
-          const message = `${owner} did not answer`;
+          const message = `${owner} did not confirm that it stored the record`;
           resolve(share.map((_share, index) => ({ index, code: 'QUORUM_NOT_MET', message })));
         },
       });

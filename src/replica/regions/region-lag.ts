@@ -1,8 +1,9 @@
 /**
  * The replication lag between regions. Each node reports in its heartbeats the lag of the partitions that it compares with the other region
- * (region-anti-entropy.ts). So all nodes of both regions know the lag of both.
+ * (region-anti-entropy.ts). So every node knows the lag in both directions.
  *
- * The Merkle hashes of the two regions can't show the lag: under continuous writes they always differ by the records in flight.
+ * Comparing the two regions' Merkle hashes would not measure the lag: under continuous writes, records in flight always make the hashes
+ * differ.
  */
 
 import type { NodeCondition, RegionLag } from '../../protocol/messages.ts';

@@ -1,35 +1,37 @@
-/** Limits of the exchange between regions. */
+/** Limits for replication and request forwarding between regions. A key's home region is the region that executes its writes. */
 
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 
 export const regionLimits = {
   /**
-   * The timeout of a forwarded request: longer than any request takes in the region that executes it. An unreachable region is noticed much
-   * earlier.
+   * The timeout of a forwarded request. It exceeds the time that any non-blocking request takes in the home region. An unreachable region
+   * is detected long before this timeout.
    */
   homeAnswerMsMax: 90_000,
-  /** The polling interval of a node that has just started and has not reached another region yet. */
+  /** How often a newly started node checks for its first contact with another region, while a request waits to be forwarded. */
   firstContactLookMs: 50,
-  /** Attempts to send a reply while the queue to the requester is full, and the delay between them. */
+  /** How many times to try sending a reply while the send queue to the requester is full, and the delay between attempts. */
   homeAnswerTries: 50,
   homeAnswerPauseMs: 100,
-  /** How many nodes of the home region are tried, one after the other, if they refuse. */
+  /** The maximum number of nodes in the home region to try for one request. A refused request is retried on the next node. */
   homeNodesTried: 3,
-  /** How many later requests from a node may arrive before a missing request counts as lost. */
+  /** A missing request is considered lost once more than this many later requests have arrived from the same node. */
   homeRequestsAhead: 1_024,
-  /** The maximum size of a forwarded request or reply: the largest value and its key fit in one frame. */
+  /** The maximum size of a forwarded request or reply. It allows for the largest value and its key, and still fits in one frame. */
   homeContentBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes - 1_024,
-  /** The maximum bytes of forwarded requests in a node's memory: enough for several of the largest. */
+  /** The maximum total size of the forwarded requests that a node holds in memory. It allows for several requests of the maximum size. */
   homeRequestBytesMax: 256 * 1024 * 1024,
   /** The anti-entropy interval while keys wait to move to this region. */
   homePauseMs: 100,
-  /** Keys move only to a region whose replication lag is below this. */
+  /** The maximum replication lag at which keys may be moved to a region. */
   lagMsMax: 5_000,
-  /** A smaller difference between the clocks of two regions is ignored: heartbeats measure the difference only to about a second. */
+  /**
+   * The minimum clock offset between two regions that is taken into account. Heartbeats measure the offset only to within about a second.
+   */
   clocksApartMsMin: 2_000,
   /** The maximum bytes of records in flight to another region: about the bandwidth-delay product of a good link. */
   sendingBytesMax: 4 * 1024 * 1024,
-  /** The maximum RPCs in flight to another region. Further records wait, and are batched into the next RPCs. */
+  /** The maximum number of RPCs in flight to another region. Further records are queued, and batched into later RPCs. */
   sendingMessagesMax: 4,
 } as const;

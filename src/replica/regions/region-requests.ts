@@ -1,8 +1,8 @@
 /**
  * Serves operators' requests about regions: status, connecting and removing regions, and moving keys between them.
  *
- * To connect two clusters as regions, each changes its cluster record once. The empty cluster goes first, and then waits for the other
- * cluster's data. Replication starts once both records have changed.
+ * To connect two clusters as regions, each changes its cluster record once. The empty cluster changes its record first, and then waits for
+ * the other cluster's data. Replication starts once both cluster records have changed.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -91,8 +91,9 @@ export class RegionRequests implements RegionsApi {
     const { membership } = this.#options;
     const { name, founding, nodes, version: metAt } = other;
     if (here === name) throw badRequest(`both regions would be named ${name}`);
-    if ([here, name].includes(anyRegion)) throw badRequest(`no region can be called ${anyRegion}`);
-    if (home !== here && home !== name) throw badRequest(`there is no region ${home}`);
+    if ([here, name].includes(anyRegion)) throw badRequest(`the region name "${anyRegion}" is reserved`);
+    if (home !== here && home !== name)
+      throw badRequest(`unknown home region ${home}: expected ${here} or ${name}`);
     const isKnown = ({ regions }: ClusterRecord): boolean =>
       regions?.here === here &&
       regions.home === home &&
@@ -101,7 +102,8 @@ export class RegionRequests implements RegionsApi {
       return await membership.change((record) => (isKnown(record) ? metAgain(record, other) : record));
     }
     const problem = problemBetween(this.offer(), other);
-    if (problem !== undefined) throw badRequest(`${here} and ${name} can't be regions: ${problem}`);
+    if (problem !== undefined)
+      throw badRequest(`${here} and ${name} can't be connected as regions: ${problem}`);
     this.#checkMembers();
     if (isEmpty) await this.#checkEmpty(here);
     const { siblings, groups, wholeGroups } = isEmpty ? other.settings : this.offer().settings;
@@ -145,7 +147,7 @@ export class RegionRequests implements RegionsApi {
     return await membership.change((record) => {
       const { regions } = record;
       if (regions === undefined)
-        throw badRequest('this cluster is the only region, and the home of all keys');
+        throw badRequest("can't move keys: this cluster is not connected to another region");
       const given = acceptLoss
         ? this.#taken(regions, wanted)
         : givenAway(regions, wanted, members.settings.groups);
@@ -158,22 +160,24 @@ export class RegionRequests implements RegionsApi {
   #taken(regions: Regions, wanted: ReadonlyMap<string, string>): ReturnType<typeof takenByForce> {
     const heard = this.#options.peers.status().find(({ up }) => up.length > 0);
     if (heard !== undefined) {
-      const message = `${heard.name} is reachable: move the keys from there, which loses nothing. If that fails, stop its nodes first`;
+      const message = `${heard.name} is reachable: move the keys from that region instead, which loses no writes. If that fails, stop its nodes before forcing a failover`;
       throw badRequest(message);
     }
     const { membership, isUp, conditionOf } = this.#options;
     const lacking = membership.record.members.find(({ id }) => isUp(id) && conditionOf(id)?.vouches !== true);
     if (lacking !== undefined) {
-      const message = `${lacking.id} is not in sync yet, and waits for the other region: remove that region instead`;
+      const message = `can't force a failover while ${lacking.id} is waiting to sync with the other region. Remove that region instead`;
       throw badRequest(message);
     }
     const other = [...wanted.values()].find((home) => home !== regions.here);
     if (other !== undefined)
-      throw badRequest(`this is ${regions.here}: to take over keys for ${other}, run the command there`);
+      throw badRequest(
+        `this node is in region ${regions.here}. To fail over to ${other}, run the command in ${other}`,
+      );
     return takenByForce(regions, [...wanted.keys()], this.#hadUpToMs);
   }
 
-  /** This region has all updates of the other region with timestamps up to this time (wall milliseconds). */
+  /** The wall-clock time (ms) up to which this region has replicated all of the other region's updates. */
   get #hadUpToMs(): number {
     const { lagMsMax, clocksApartMsMin } = regionLimits;
     const [other] = this.status();
@@ -181,7 +185,7 @@ export class RegionRequests implements RegionsApi {
     return Math.max(0, Math.floor(this.#options.peers.wallNow - agoMs));
   }
 
-  /** Keys can't be written while they move, so the new home region must be ready to take them soon. */
+  /** Throws unless each destination region can take over its keys promptly, because keys can't be written while they move. */
   #checkNewHomes(given: readonly PrefixHome[]): void {
     this.#checkMembers();
     for (const region of this.#options.peers.status()) {
@@ -202,11 +206,12 @@ export class RegionRequests implements RegionsApi {
     return await this.#options.membership.change((record) => {
       const { regions } = record;
       const isKnown = regions?.others.some((region) => region.name === name) === true;
-      if (regions === undefined || !isKnown) throw badRequest(`there is no other region ${name}`);
+      if (regions === undefined || !isKnown)
+        throw badRequest(`this cluster is not connected to a region named ${name}`);
       if (isHomeOfSome(regions, name) && !acceptLoss) {
         throw badRequest(
           `${name} is the home region of some keys, and ${regions.here} may lack its latest writes. To fail over to this region, ` +
-            'stop the nodes there permanently, and accept the loss of those writes',
+            `permanently stop the nodes of ${name}, and accept the loss of those writes`,
         );
       }
       return withoutRegions(record, withoutRegion(regions, name, record.version + 1));
@@ -214,8 +219,9 @@ export class RegionRequests implements RegionsApi {
   }
 
   /**
-   * Requires all members to be up and in sync. A member that is down may have keys that no other node has. A member that is still
-   * recovering lost writes would, after the change, wait for the other region, which may be waiting for this region.
+   * Throws unless all members are up and in sync. A member that is down may have keys that no other node has. A member that is still
+   * recovering lost writes could cause a deadlock: after the change it would wait for the other region, which may itself be waiting for
+   * this region.
    */
   #checkMembers(): void {
     const { membership, isUp, conditionOf } = this.#options;
@@ -242,7 +248,7 @@ export class RegionRequests implements RegionsApi {
   }
 }
 
-/** Reconnects a known region, all of whose nodes may have been replaced or re-created. */
+/** Updates the cluster record when a known region is reconnected. All of that region's nodes may have been replaced or re-created. */
 function metAgain(record: ClusterRecord, offer: RegionOffer): ClusterRecord {
   const { founding, nodes, version } = offer;
   const { regions } = record;
@@ -267,5 +273,5 @@ function whyNoKeysGoTo({ problem, isWhole, up, nodes, lag, clockAheadMs }: Regio
   if (clockAheadMs < 0) {
     return `its clocks are ${durationText(-clockAheadMs)} behind this region's, and it accepts a write only once its clocks have reached the write's timestamp`;
   }
-  return `it is ${ms === Infinity ? 'being filled' : `${durationText(ms)} behind`}, and the maximum lag is ${durationText(regionLimits.lagMsMax)}`;
+  return `it is ${ms === Infinity ? 'still in its initial sync' : `${durationText(ms)} behind`}, and the maximum allowed lag is ${durationText(regionLimits.lagMsMax)}`;
 }

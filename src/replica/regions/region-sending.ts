@@ -1,8 +1,8 @@
 /**
- * Asynchronous replication to other regions: sends each record as soon as a write quorum here holds it.
+ * Asynchronous replication to other regions: sends each record as soon as a local write quorum holds it.
  *
- * Clients don't wait for it. The queue is short, and there are no hints: while a region is slow or unreachable, records are dropped, and
- * anti-entropy delivers them later (region-anti-entropy.ts).
+ * By default, clients don't wait for this replication. The send queue is short, and there is no hinted handoff. While a region is slow or
+ * unreachable, records are dropped, and anti-entropy delivers them later (region-anti-entropy.ts).
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -20,7 +20,7 @@ import type { HeardRegion, RegionPeers } from './region-peers.ts';
 
 interface Sent {
   readonly record: StoredRecord;
-  /** The pages that the record adds, if it is a tree. The other region fetches any other pages that it lacks. */
+  /** The new pages of a large value that is stored as a tree of pages. The other region fetches any other pages that it lacks. */
   readonly pages: readonly RunPage[];
   readonly bytes: number;
 }
@@ -47,14 +47,14 @@ export class RegionSending {
     this.#options = options;
   }
 
-  /** Sends a record that W replicas here hold. The caller must not modify its bytes. */
+  /** Queues a record that W local replicas hold. The caller must not modify the record's bytes afterwards. */
   send(record: StoredRecord, pages: readonly RunPage[] = []): void {
     const { regions, nodeContext } = this.#options;
     const bytes = pages.reduce((sum, page) => sum + page.record.length, record.length);
     for (const { name } of regions.heard) {
       const way = this.#ways.get(name) ?? { waiting: [], bytes: 0, messages: 0 };
       this.#ways.set(name, way);
-      // A single record may exceed the limit.
+      // An empty queue accepts a record of any size.
       if (way.bytes > 0 && way.bytes + bytes > regionLimits.sendingBytesMax) {
         nodeContext.observer.count('regions.left-out');
         continue;
@@ -71,8 +71,8 @@ export class RegionSending {
   }
 
   /**
-   * Waits until W replicas in another region hold the current version of a key, or a later version. Resolves to a refusal if no region has
-   * confirmed that in time.
+   * Waits until W replicas in another region hold the current version of a key, or a later version. Resolves to undefined on success, or to
+   * a refusal if no region confirms before the timeout.
    */
   async reach(
     reads: Pick<ClientRequests, 'get'>,
@@ -88,7 +88,8 @@ export class RegionSending {
   }
 
   /**
-   * Sends the record to its replicas in other regions, one after the other, until one confirms that W of them hold it. False on timeout.
+   * Sends the record to its replicas in other regions, one replica at a time, until one confirms that W replicas in its region hold the
+   * record. Resolves to false if none confirms before `untilMs`.
    */
   async #confirm(record: StoredRecord, untilMs: number): Promise<boolean> {
     const { nodeContext, regions } = this.#options;

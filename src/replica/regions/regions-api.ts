@@ -11,21 +11,21 @@ export interface RegionStatus extends OtherRegion {
   readonly up: readonly NodeId[];
   /** Milliseconds since the last contact with any of its nodes; undefined if there was none. */
   readonly silentMs: number | undefined;
-  /** Why no records are exchanged with it; empty if they are. */
+  /** The reason why replication with this region is stopped; empty if replication is running. */
   readonly problem: string;
-  /** Whether all its live nodes are in sync: none may be missing acknowledged writes in its partitions. */
+  /** Whether all of the region's live nodes are in sync, meaning that they are known to have lost no acknowledged writes. */
   readonly isWhole: boolean;
-  /** How far it lags behind this region; undefined until it has reported that. */
+  /** How far the other region lags behind the local region; undefined until it has reported its lag. */
   readonly lag: RegionLag | undefined;
   /**
-   * How far its clocks are ahead of this region's, in milliseconds. Negative if they are behind, and 0 if they differ
-   * by little.
+   * How far the other region's clocks are ahead of the local clocks, in milliseconds. Negative if they are behind, and 0 if the offset is
+   * negligible.
    */
   readonly clockAheadMs: number;
 }
 
 export interface FollowedRegion extends RegionStatus {
-  /** How far this region lags behind the other region. */
+  /** How far the local region lags behind the other region. */
   readonly ownLag: RegionLag | undefined;
 }
 
@@ -34,7 +34,7 @@ export interface Meeting {
   readonly here: string;
   readonly home: string;
   readonly other: { readonly name: string } & RegionOffer;
-  /** If true, this cluster must be empty, and is filled from the other cluster. */
+  /** Whether this cluster is the new region. If so, it must be empty, and it copies the other cluster's data. */
   readonly isEmpty: boolean;
 }
 
@@ -42,23 +42,23 @@ export interface RegionsApi {
   readonly regions: Regions | undefined;
   /** Forwards requests for keys whose writes are executed in another region (their home region). */
   readonly home: HomeApi;
-  /** Describes this cluster to a cluster that is to become another region. */
+  /** Returns the description of this cluster that another cluster needs in order to connect to it as a region. */
   offer(): RegionOffer;
   status(): readonly FollowedRegion[];
-  /** Adds another region to the cluster record. Changes nothing if it is already listed. */
+  /** Adds another region to the cluster record. Repeating the call is safe. */
   meet(meeting: Meeting): Promise<ClusterRecord>;
   /**
    * Moves keys to another home region. `homes` maps key prefixes to a region, or to `any` for active-active keys. Resolves once this region
-   * has begun draining the in-flight updates of those keys. With `acceptLoss` it takes over keys from an unreachable region, and writes
-   * that this region has not received are lost.
+   * has begun draining the in-flight updates of those keys. With `acceptLoss`, this is a forced failover: this region takes over keys from
+   * an unreachable region, and any writes that were not yet replicated are lost.
    */
   giveKeys(
     homes: ReadonlyMap<string, string>,
     options?: { readonly acceptLoss: boolean },
   ): Promise<ClusterRecord>;
   /**
-   * Removes another region, whose nodes then exit. If that region was a home region, this region takes over its keys, and writes that it
-   * has not received are lost.
+   * Removes another region, whose nodes then exit. This region takes over any keys whose home region was the removed region. Writes that
+   * were not yet replicated from the removed region are lost.
    */
   part(options: { readonly name: string; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
 }

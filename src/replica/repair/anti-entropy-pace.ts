@@ -1,11 +1,12 @@
 /**
  * Throttles anti-entropy in favour of client requests.
  *
- * Each exchange measures the length of event-loop ticks. On a busy loop, anti-entropy pauses in proportion to the work that it has done,
- * and so keeps to its share of the time. On an idle loop only the byte rate limits it. A node that may have lost acknowledged writes, and
- * is still recovering them, takes a larger share. Comparisons that are not urgent always have a pause between them. Without that pause,
- * clients of a lightly loaded cluster would wait behind back-to-back comparisons, here and on the peer, and the tick length would not
- * reveal it.
+ * The load is measured by the length of event-loop ticks. On a busy loop, anti-entropy pauses in proportion to the work that it has done,
+ * so that it uses only a fixed share of the time. On an idle loop, only the byte rate limit applies. The share is larger for urgent work,
+ * when the node is recovering acknowledged writes that it may have lost.
+ *
+ * Comparisons that are not urgent always have a pause between them. Otherwise, on a lightly loaded cluster, client requests would queue
+ * behind back-to-back comparisons on this node and on the peer, although the ticks would still be short.
  */
 
 import { replicaLimits } from '../replica-limits.ts';
@@ -14,7 +15,7 @@ import { sleep, type Clock } from '../../ports/clock.ts';
 export interface HealingWork {
   readonly workMs: number;
   readonly bytes: number;
-  /** True if the partition may lack acknowledged writes on this node until the work is done. */
+  /** True if this node may be missing acknowledged writes in the partition until the work is done. */
   readonly urgent: boolean;
   /** True if the work only compared Merkle hashes or version lists, and fetched nothing. */
   readonly isComparison: boolean;
@@ -32,7 +33,7 @@ export function healingPauseMs(work: HealingWork, turnMs: number): number {
 
 export class AntiEntropyPace {
   readonly #clock: Clock;
-  /** The ticks since the latest pause, and their total length. */
+  /** The number of ticks measured since the last pause, and their total length. */
   #turns = 0;
   #turnsMs = 0;
 
@@ -43,13 +44,13 @@ export class AntiEntropyPace {
   /** Resolves when the next piece of work may begin, or when `signal` aborts. */
   async rest(work: HealingWork, signal: AbortSignal): Promise<void> {
     await this.turn();
-    // One long tick may be a garbage collection; a busy loop has long ticks throughout.
+    // Use the average, because a single long tick may be just a garbage collection.
     const pauseMs = healingPauseMs(work, this.#turnsMs / this.#turns);
     this.#turns = this.#turnsMs = 0;
     if (pauseMs >= 1) await sleep(this.#clock, pauseMs, signal);
   }
 
-  /** Yields to the event loop, and measures the tick. */
+  /** Yields to the event loop, and measures how long the tick takes. */
   async turn(): Promise<void> {
     const startMs = this.#clock.monotonicNow();
     await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));

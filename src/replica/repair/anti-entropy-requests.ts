@@ -1,6 +1,6 @@
 /**
- * Dispatches peers' anti-entropy RPCs to the Merkle-tree responder, this node's anti-entropy task or the key tracer. Also handles the
- * Merkle hashes ("sums") and log lengths in heartbeats.
+ * Dispatches peers' anti-entropy RPCs to the Merkle-tree responder, this node's anti-entropy task or the key tracer. Also sends and
+ * receives the anti-entropy fields of heartbeats: the Merkle hash ("sum") and the number of log entries.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -15,7 +15,7 @@ import type { AntiEntropy } from './anti-entropy.ts';
 import type { KeyTracer } from '../operator/key-trace.ts';
 import type { TreeResponder } from './tree-responder.ts';
 
-/** Receives the length of a peer's log, with the incarnation that reported it. */
+/** Called with the number of entries in a peer's log. `peer` identifies the incarnation that reported the number. */
 export type OnPeerLog = (peer: PeerIdentity, logEntries: number) => void;
 
 export interface HealingRequestsOptions {
@@ -37,8 +37,8 @@ export class HealingRequests {
   }
 
   /**
-   * Records the Merkle hash and log length from a peer's heartbeat, and replies with this node's hash. Nodes in different epochs may share
-   * different partitions, so their hashes are not compared.
+   * Records the Merkle hash and log length from a peer's heartbeat, and replies with this node's hash. Nodes in different ring epochs may
+   * disagree on which partitions they share, so their hashes are not compared.
    */
   onPing(from: PeerIdentity, ping: Ping, isSameEpoch: boolean): Reply & { readonly kind: 'pong' } {
     this.#options.onPeerLog(from, ping.logEntries);
@@ -58,7 +58,7 @@ export class HealingRequests {
     this.#antiEntropy.onSharedSum(from, theirs);
   }
 
-  /** Never throws. */
+  /** Serves a peer's request. Never throws: an error is returned as a refusal. */
   async answer(from: NodeId, request: HealingRequest): Promise<Reply> {
     try {
       if (request.kind === 'compare-now') return this.#antiEntropy.onCompareNow(from, request);

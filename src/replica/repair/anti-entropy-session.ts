@@ -1,14 +1,13 @@
 /**
- * One anti-entropy session with one peer. Afterwards this node has every version that the peer held in their shared partitions at the
- * start, or knows which partitions are unfinished.
+ * One anti-entropy session with one peer. For each shared partition, the session either fetches every version that the peer held at the
+ * start and this node lacked, or reports the partition as unfinished.
  *
- * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself, and an
- * interrupted session restarts and skips the parts that are equal by then. Fetched records go through the replica's checks and the store's
- * merge like any other records.
+ * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself. An interrupted
+ * session starts over, and skips the subtrees that are already equal. Fetched records are validated and merged like any other records.
  *
- * A node "vouches" for a partition if it is authoritative for it: it has lost no acknowledged write there. In such partitions, versions
- * younger than `settleMs` are ignored, since they are most likely still in flight. In other partitions all versions are compared, because
- * the recent versions may be exactly the ones that were lost.
+ * A node "vouches" for a partition if it is authoritative, meaning that it has lost no acknowledged write there. If this node vouches for a
+ * partition, the session ignores versions younger than `settleMs`, since they are most likely still in flight. Otherwise it compares all
+ * versions, because the lost writes may be recent.
  */
 
 import { errorCodeOf, StoreError, type ErrorCode } from '../../core/errors.ts';
@@ -32,10 +31,10 @@ import type { OwnerExchange, Records } from './owner-exchange.ts';
 import { listVersions } from './tree-responder.ts';
 import { dropStrays } from '../floor/floor-adoption.ts';
 
-/** Differences in versions younger than this are most likely writes in flight: hints and retries take about this long. */
+/** The time that a write normally needs to reach all replicas, including hints and retries. Younger versions may still be in flight. */
 export const settleMs = 1_000;
 
-/** Errors that show that this node can't store anything now, so further fetching is useless. */
+/** Error codes that mean that this node can't store anything at present, so the session should stop fetching. */
 const ownTroubles: ReadonlySet<ErrorCode> = new Set([
   'DISK_FULL',
   'DISK_WRITE_FAILED',
@@ -44,7 +43,7 @@ const ownTroubles: ReadonlySet<ErrorCode> = new Set([
   'OVERLOADED',
 ]);
 
-/** Errors that concern only some of the peer's records; the rest can still be fetched. */
+/** Error codes that affect only some of the peer's records. The session can still fetch the remaining records. */
 const lackingRecords: ReadonlySet<ErrorCode> = new Set(['LIMIT_EXCEEDED', 'DISK_READ_FAILED']);
 
 /** The result of a session for one partition. */
@@ -53,7 +52,10 @@ export interface PartitionResult {
   readonly kind: 'equal' | 'pulled' | 'failed';
   /** Whether the peer vouched for the partition. */
   readonly theirs: Vouched;
-  /** True if the peer lacks versions: this node has all of the peer's versions, yet differences up to the cutoff remain. */
+  /**
+   * True if the peer lacks versions. This is inferred when there was nothing to fetch, but the nodes still differ in versions older than
+   * the cutoff (`settleMs`).
+   */
   readonly isOwnerBehind: boolean;
 }
 
@@ -69,7 +71,7 @@ export interface SessionParts {
   readonly vouching: Vouching;
   readonly pace: AntiEntropyPace;
   readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
-  /** Stores fetched records, and resolves to the refused ones. By default it stores them on this node alone. */
+  /** Stores fetched records, and resolves to the records that were refused. By default, records are stored on this node only. */
   readonly keep?: (records: readonly StoredRecord[]) => Promise<readonly RefusedRecord[]>;
 }
 
@@ -93,7 +95,10 @@ export class AntiEntropySession {
     this.#signal = options.signal;
   }
 
-  /** Throws if the peer is unreachable or sends invalid replies. Finished partitions stay finished. */
+  /**
+   * Compares the partitions with the peer. Throws if the peer is unreachable or sends an invalid reply. Partitions that were finished
+   * before the error remain finished.
+   */
   async run(partitions: readonly number[]): Promise<void> {
     for (let from = 0; from < partitions.length; from += replicaLimits.treePartitionsPerRequest) {
       if (this.#signal.aborted) return;
@@ -133,7 +138,7 @@ export class AntiEntropySession {
     }
   }
 
-  /** Adopts the peer's stability floors (tombstone GC watermarks): versions that it has purged need no comparison. */
+  /** Adopts the peer's tombstone GC watermarks ("floors"), so that versions that the peer has purged are not compared. */
   async #adoptFloors(partitions: readonly number[], states: readonly PartitionState[]): Promise<void> {
     const { store, nodeContext } = this.#parts;
     const floors = partitions.map((partition, index) => ({
@@ -144,8 +149,8 @@ export class AntiEntropySession {
   }
 
   /**
-   * Before this node vouches for a partition again, it drops the versions that are older than the GC watermark and that the peer does not
-   * have. They survived on an outdated disk, and their keys were deleted long ago.
+   * Drops the local versions that are older than the tombstone GC watermark and that the peer does not have ("strays"). Their keys were
+   * deleted long ago, and they survived only on an outdated disk. This must happen before this node vouches for the partition again.
    */
   async #dropStrays(partition: number, theirs: Vouched): Promise<void> {
     const { nodeContext, vouching, store } = this.#parts;
@@ -166,7 +171,7 @@ export class AntiEntropySession {
     const { theirs, beganAtMs, isOwnerBehind = false } = comparison;
     const { vouching, wholeTrees, nodeContext } = this.#parts;
     const arrived = (): Promise<void> => nodeContext.replica.treesArrived();
-    // A node vouches for a partition only if it has all pages of its values.
+    // Large values are stored as pages. A node may vouch for a partition only once it has every page of the partition's values.
     const isWhole =
       vouching.vouchesFor(partition) || (await wholeTrees.fillPartition(partition, this.#signal, arrived));
     if (!isWhole) this.#failed.add(partition);
@@ -180,8 +185,8 @@ export class AntiEntropySession {
   }
 
   /**
-   * Compares the partitions down to single versions, and fetches the versions that this node lacks. Returns the partitions in which the
-   * peer lacks versions; undefined if the walk was aborted.
+   * Walks the partitions' Merkle trees down to individual versions, and fetches the versions that this node lacks. Returns the partitions
+   * in which the peer lacks versions; undefined if the walk was aborted.
    */
   async #walk(roots: readonly number[]): Promise<readonly number[] | undefined> {
     const { nodeContext, vouching, pace } = this.#parts;
@@ -204,7 +209,7 @@ export class AntiEntropySession {
     return walk.differentRoots.filter((partition) => !fetchedIn.has(partition));
   }
 
-  /** Versions with timestamps up to this time should be on all replicas by now. */
+  /** The cutoff timestamp for a comparison: versions up to this time should have reached all replicas by now. */
   #cutoffMs(): number {
     const { clock, nodeClock } = this.#parts.nodeContext;
     return Math.max(0, Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs);
@@ -263,7 +268,7 @@ export class AntiEntropySession {
     }
   }
 
-  /** Fetches records. Returns undefined if the peer can't serve them, and their partitions then stay unfinished. */
+  /** Fetches records. If the peer can't serve them, marks their partitions as unfinished and returns undefined. */
   async #fetch(tokens: readonly Token[], fetch: () => Promise<Records>): Promise<Records | undefined> {
     try {
       return await fetch();
@@ -274,7 +279,7 @@ export class AntiEntropySession {
     }
   }
 
-  /** Marks partitions as unfinished where the peer listed records but could not read them. */
+  /** Marks a partition as unfinished if the peer listed a record in it but did not return that record. */
   #noteMissing(tokens: readonly Token[], records: readonly StoredRecord[]): void {
     const arrived = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
     for (const token of tokens) {
@@ -283,8 +288,8 @@ export class AntiEntropySession {
   }
 
   /**
-   * Stores a page of fetched records in slices, yielding to the event loop between them, and then waits for all slices. The slices share
-   * one disk commit, or a few.
+   * Stores a batch of fetched records in slices, yielding to the event loop between slices. It waits for the writes only at the end, so
+   * that the slices share one or a few disk commits.
    */
   async #merge(records: readonly StoredRecord[], fetchedIn: Set<number>): Promise<void> {
     const { replica, checksum, placement } = this.#parts.nodeContext;
@@ -305,8 +310,8 @@ export class AntiEntropySession {
           fetchedIn.add(partition);
           continue;
         }
-        // A pending Paxos promise blocks this record. The round that would clear the promise may need this node to vouch first, so waiting
-        // for it could deadlock.
+        // A pending Paxos promise blocks this record. The round that would clear the promise may need this node to vouch for the partition
+        // first. So do not mark the partition as unfinished, which could deadlock.
         if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;
         this.#fail(token);
         if (!ownTroubles.has(refusal.code)) continue;
@@ -335,10 +340,10 @@ export class AntiEntropySession {
 type GiveWay = () => Promise<void>;
 
 /**
- * This node's versions in disjoint, ascending ranges, in token order.
+ * Lists this node's versions in the given ranges, in token order. The ranges must be disjoint and ascending.
  *
- * They are listed in slices, yielding to the event loop between them: a walk may ask for tens of thousands of versions at once, and clients
- * must not wait for that. The slices are not one snapshot, so a version that arrives meanwhile is at worst fetched once more.
+ * A Merkle tree walk may request tens of thousands of versions. To avoid blocking clients, this function lists them in slices, and yields
+ * to the event loop between slices. The result is not a snapshot, but at worst a version that is written meanwhile is fetched again.
  */
 export async function heldInRanges(
   store: Pick<Store, 'listVersions'>,
@@ -356,7 +361,7 @@ export async function heldInRanges(
   }
 }
 
-/** Like `heldInRanges`, but lists this node's versions under the given tokens. The tokens must be in ascending order, and may repeat. */
+/** Like `heldInRanges`, but lists this node's versions for the given tokens. The tokens must be in ascending order, and may repeat. */
 export async function heldUnderTokens(
   store: Pick<Store, 'listVersions'>,
   tokens: readonly Token[],

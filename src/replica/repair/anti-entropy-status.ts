@@ -13,10 +13,7 @@ export interface ComparedOwner {
   /** Partitions that both nodes own. */
   readonly partitions: readonly number[];
   readonly results: Map<number, PartitionResult & { readonly atMs: number }>;
-  /**
-   * True while there may be something to compare: a heartbeat showed different Merkle hashes, the peer has just come up, or the last
-   * session failed.
-   */
+  /** True if a session may be needed: a heartbeat showed different Merkle hashes, the peer has just come up, or the last session failed. */
   isDifferent: boolean;
   /** True if the latest session failed. */
   hasFailed: boolean;
@@ -39,17 +36,17 @@ export interface ComparedOwner {
 export interface OwnerStatus {
   readonly peer: NodeId;
   readonly partitions: number;
-  /** Partitions whose last comparison left records to fetch. */
+  /** The number of partitions in which the last comparison could not fetch all missing records. */
   readonly unfinished: number;
-  /** Partitions in which the peer lacks versions that this node holds. */
+  /** The number of partitions in which the peer lacks versions that this node holds. */
   readonly ahead: number;
   readonly isEqual: boolean;
   /**
-   * True if either node is known to lack versions that the other node has. Differences that may be just writes in flight count only if
-   * anti-entropy is off or its last session failed.
+   * True if either node is known to lack versions that the other node has. Different Merkle hashes alone may be caused by writes in flight,
+   * so they set this flag only if anti-entropy is disabled or its last session failed.
    */
   readonly lacksVersions: boolean;
-  /** Time since the last comparison or the last heartbeat with equal Merkle hashes; undefined before the first. */
+  /** The time since the last comparison, or since the last heartbeat with equal Merkle hashes; undefined if neither has happened yet. */
   readonly lastComparedMs: number | undefined;
   readonly rounds: number;
   readonly errors: number;
@@ -75,16 +72,16 @@ export interface AntiEntropyStatus {
         readonly peer: NodeId;
         readonly atWallMs: number;
         readonly tookMs: number;
-        /** Number of partitions. */
+        /** The number of partitions compared. */
         readonly compared: number;
         readonly fetched: number;
         readonly error: string;
       }
     | undefined;
   readonly owners: readonly OwnerStatus[];
-  /** Records that this node holds although it is not their replica. */
+  /** The status of the cleanup of records that this node holds for partitions that it does not own. */
   readonly hygiene: HygieneStatus;
-  /** Keys whose local record is corrupt, and that the other replicas could not restore. */
+  /** Keys whose local record is corrupt and could not be restored from the other replicas. */
   readonly unreadable: readonly UnreadableKey[];
 }
 
@@ -136,7 +133,7 @@ function ownerStatus(
   for (const partition of partitions) {
     const result = owner.results.get(partition);
     if (result !== undefined) comparedAtMs = Math.max(comparedAtMs ?? 0, result.atMs);
-    // A heartbeat with equal Merkle hashes covers every partition.
+    // Equal Merkle hashes in a later heartbeat show that every shared partition is in sync.
     if (owner.equalAtMs !== undefined && owner.equalAtMs >= (result?.atMs ?? 0)) continue;
     if (result?.kind === 'equal') continue;
     const state = result === undefined ? 'not-compared' : result.kind === 'failed' ? 'unfinished' : 'ahead';

@@ -2,12 +2,12 @@
  * Anti-entropy (DeCandia et al. 2007, §4.7): keeps replicas in sync even for keys that are never read.
  *
  * Every heartbeat carries a Merkle hash (a "sum") of the versions in the partitions that both nodes own. While the sums are equal, nothing
- * else is sent. If they differ, this node runs a session with that peer (anti-entropy-session.ts): immediately when either node has just
- * come up, otherwise every `antiEntropyMs`, and less often while there is nothing to fetch (comparison-pace.ts). One task runs the sessions
- * sequentially, so a node with an empty disk does not fetch everything twice.
+ * else is sent. If they differ, this node runs a session with that peer (anti-entropy-session.ts): immediately if either node has just come
+ * up, and otherwise every `antiEntropyMs`. The interval grows while sessions find nothing to fetch (comparison-pace.ts). One task runs the
+ * sessions sequentially, so a node with an empty disk does not fetch everything twice.
  *
- * A node "vouches" for a partition if it has lost no acknowledged write there (vouching.ts). While this node does not vouch for a
- * partition, its sessions continue even if the sums are equal.
+ * A node "vouches" for a partition if it is authoritative, meaning that it has lost no acknowledged write there (vouching.ts). Until this
+ * node vouches for all its partitions, it runs sessions even if the sums are equal.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -28,13 +28,15 @@ import { OwnerExchange } from './owner-exchange.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { Vouching } from '../vouching.ts';
 
-/** How long the idle task sleeps, unless a nudge wakes it. */
+/** How long the task sleeps when it is idle, unless `nudge` wakes it earlier. */
 const idleMs = 1_000;
 
-/** The number of intervals that a restarted peer gets to fetch the writes that it missed, before this node compares. */
+/**
+ * How many intervals this node waits before comparing with a restarted peer, so that the peer can first fetch the writes that it missed.
+ */
 const pausesAfterRestart = 2;
 
-/** A session that an operator or a peer asked for. It runs even if the sums are equal. */
+/** A session requested by an operator or a peer. It runs even if the sums are equal. */
 export interface ForcedSession {
   readonly session: number;
   readonly partitions: readonly number[];
@@ -110,15 +112,15 @@ export class AntiEntropy {
   }
 
   /**
-   * Starts vouching for the partitions that need no comparison, and starts the background tasks. Resolves before the node serves. Never
-   * rejects.
+   * Marks the partitions that need no comparison as vouched for, and starts the background tasks. The node waits for this before it serves
+   * requests. Never rejects.
    */
   async start(): Promise<void> {
     try {
       await this.#settle();
     } catch (error) {
-      // The next session saves the vouched partitions. If the node restarts before that, it must compare again.
-      const message = `the list of partitions that are in sync can't be saved yet: ${errorMessageOf(error)}`;
+      // The next session retries saving the list. If the node restarts first, it must compare those partitions again.
+      const message = `could not save the list of in-sync partitions, will retry: ${errorMessageOf(error)}`;
       this.#nodeContext.observer.log('warn', 'evidence.not-saved', message);
     }
     this.#task.start();
@@ -126,12 +128,12 @@ export class AntiEntropy {
     if (this.#isEnabled) this.#damage.task.start();
   }
 
-  /** Stops the running session at its next RPC. */
+  /** Stops the background tasks. A running session aborts at its next RPC. */
   async stop(): Promise<void> {
     await Promise.all([this.#task, this.#hygiene.task, this.#damage.task].map((task) => task.stop()));
   }
 
-  /** The sum of this node's versions in the partitions that both nodes own; undefined when there are none. */
+  /** The sum (Merkle hash) of this node's versions in the partitions that it shares with the peer; undefined if they share no partition. */
   sharedSum(peer: NodeId): VersionSum | undefined {
     const owner = this.#owners.get(peer);
     if (owner === undefined) return undefined;
@@ -159,8 +161,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Schedules a comparison with a peer that has come up. It is due immediately, unless the peer restarted while this node kept running: the
-   * peer then most likely fetches the writes that it missed, and the next heartbeats show equal sums.
+   * Schedules a comparison with a peer that has come up. The comparison is due immediately, unless the peer restarted while this node kept
+   * running. A restarted peer usually fetches the writes that it missed, which makes the sums equal without a session from this node.
    */
   onPeerUp(peer: NodeId): void {
     const owner = this.#owners.get(peer);
@@ -174,7 +176,10 @@ export class AntiEntropy {
     this.#task.nudge();
   }
 
-  /** Handles a peer's request that this node fetch from it now. A request for a known session only polls the progress. */
+  /**
+   * Handles a peer's request to start a session with that peer immediately. A repeated request with the same session number only returns
+   * the progress.
+   */
   onCompareNow(
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
@@ -190,7 +195,7 @@ export class AntiEntropy {
     };
   }
 
-  /** Compares with a peer now, even if the sums are equal or anti-entropy is switched off. */
+  /** Schedules an immediate session with a peer, even if the sums are equal or anti-entropy is disabled. */
   force(
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
@@ -246,7 +251,7 @@ export class AntiEntropy {
     return due.sort((left, right) => left.pace.dueAtMs - right.pace.dueAtMs)[0];
   }
 
-  /** Milliseconds until the next peer is due. A nudge cuts the wait short. */
+  /** The number of milliseconds until the next session is due. `nudge` interrupts the wait. */
   #waitMs(): number {
     const nowMs = this.#nowMs();
     let waitMs = idleMs;
@@ -286,7 +291,7 @@ export class AntiEntropy {
     const fetchedBefore = owner.fetched;
     let isOwnerBehind = false;
     let compared = 0;
-    // Heartbeats from now on may show differences that this session misses.
+    // Clear the flag before the session starts, because heartbeats during the session may show differences that the session misses.
     owner.isDifferent = false;
     const session = new AntiEntropySession({
       parts: {
@@ -345,12 +350,15 @@ export class AntiEntropy {
     if (owner.hasFailed) owner.isDifferent = true;
   }
 
-  /** A node that does not vouch for all its partitions yet continues at the normal interval, even if it fetches nothing. */
+  /**
+   * Classifies a session for scheduling. Until this node vouches for all its partitions, every session is classified as `fetched`, so that
+   * the interval does not grow.
+   */
   #outcomeOf(fetched: number): ComparisonOutcome {
     return fetched > 0 || this.#vouching.doubted !== undefined ? 'fetched' : 'level';
   }
 
-  /** A channel for anti-entropy RPCs to a peer. It fails once the peer restarts. */
+  /** Creates a channel for anti-entropy RPCs to a peer. Its RPCs fail once the peer has restarted. */
   exchangeWith(peer: NodeId, signal: AbortSignal): OwnerExchange {
     const { calls, config } = this.#nodeContext;
     const incarnation = this.#incarnationOf(peer);
@@ -369,7 +377,7 @@ export class AntiEntropy {
     const { observer } = this.#nodeContext;
     observer.count('anti-entropy.errors');
     const code = error instanceof StoreError ? error.code : 'INTERNAL';
-    // Peers may go down during a session, which is no reason to warn the operator.
+    // It is normal for a peer to go down during a session, so do not log that as a warning.
     observer.log(code === 'NOT_READY' ? 'info' : 'warn', 'anti-entropy.interrupted', owner.lastError, {
       code,
     });

@@ -1,10 +1,10 @@
 /**
- * Schedules anti-entropy comparisons with one peer, from heartbeats and earlier results.
+ * Schedules anti-entropy comparisons with one peer, based on heartbeats and earlier results.
  *
  * Under steady writes two replicas are never equal, because some writes are always in flight. A comparison then walks all their partitions
- * and finds nothing to fetch, so the interval grows each time. But a difference that stays the same over two heartbeats is not a write in
- * flight, and is compared after the normal interval. Replicas that were equal at a heartbeat need no comparison for one interval: any
- * difference is younger than that.
+ * and finds nothing to fetch, so the interval doubles each time. But if two consecutive heartbeats show the same difference, writes in
+ * flight are not the cause, and the interval returns to normal. If a heartbeat shows that the replicas are equal, the next comparison is
+ * postponed by one interval, because any difference must have arisen since that heartbeat.
  */
 
 import { replicaLimits } from '../replica-limits.ts';
@@ -13,9 +13,9 @@ import { emptySum, equalSums, type VersionSum } from '../../core/tree/version-su
 /** The result of a comparison. */
 export type ComparisonOutcome =
   | 'fetched'
-  /** In sync: any difference is too recent to be a missing version. */
+  /** The replicas are in sync, apart from recent writes that may still be in flight. */
   | 'level'
-  /** The peer lacks versions, which it fetches itself, or the comparison failed. */
+  /** Either the comparison failed, or only the peer lacks versions. The peer fetches those versions in its own session. */
   | 'fruitless';
 
 const pausesMax = { level: replicaLimits.comparisonPausesMax, fruitless: replicaLimits.healingBackoffMax };
@@ -23,11 +23,11 @@ const pausesMax = { level: replicaLimits.comparisonPausesMax, fruitless: replica
 export class ComparisonPace {
   readonly #pauseMs: number;
   #dueAtMs = 0;
-  /** The number of normal intervals until the next comparison. */
+  /** The current delay between comparisons, as a multiple of the normal interval. */
   #pauses = 1;
   #comparedAtMs = 0;
   #latest: ComparisonOutcome = 'fetched';
-  /** The difference that the latest heartbeat showed. */
+  /** The difference between the two nodes' Merkle hashes at the latest heartbeat. */
   #difference = emptySum;
 
   /** `pauseMs` is the normal interval, `timing.antiEntropyMs`. */
@@ -39,7 +39,10 @@ export class ComparisonPace {
     return this.#dueAtMs;
   }
 
-  /** Schedules the next comparison after `pauses` intervals, because the peer has come up or its Merkle hashes match this node's. */
+  /**
+   * Resets the backoff, and schedules the next comparison after `pauses` intervals. Called when the peer comes up, or when its Merkle hash
+   * matches this node's.
+   */
   restart(nowMs: number, pauses: number): void {
     this.#pauses = 1;
     this.#dueAtMs = nowMs + pauses * this.#pauseMs;
@@ -50,7 +53,7 @@ export class ComparisonPace {
     this.#dueAtMs = Math.max(this.#dueAtMs, nowMs + this.#pauseMs);
   }
 
-  /** Records the difference of the two nodes' Merkle hashes from a heartbeat. */
+  /** Records the difference between the two nodes' Merkle hashes, as seen in a heartbeat. */
   onDifference(difference: VersionSum): void {
     const isStanding = equalSums(this.#difference, difference);
     this.#difference = difference;
@@ -68,11 +71,12 @@ export class ComparisonPace {
 }
 
 /**
- * Detects from heartbeats that a peer is catching up: the number of versions by which this node is ahead (its lead) keeps shrinking.
+ * Detects from heartbeats that a peer is catching up, so that the comparison with it can be postponed. A peer is catching up if this node's
+ * lead (how many more versions it has than the peer) keeps shrinking.
  *
- * Such a peer repairs itself. This node has almost nothing to fetch from it, but each comparison would descend the whole Merkle tree. The
- * wait is bounded, because every heartbeat must show a new lowest lead: a peer that stalls or falls back is compared at the normal
- * interval, and a peer that keeps catching up is compared after `replicaLimits.catchUpMsMax` at the latest.
+ * Such a peer is already repairing itself. This node has almost nothing to fetch from it, but each comparison would descend the whole
+ * Merkle tree. The comparison is postponed only while every heartbeat shows a new minimum lead, and for at most
+ * `replicaLimits.catchUpMsMax`. A peer that stalls or falls further behind is compared at the normal interval.
  */
 export class CatchUp {
   /** The smallest lead since the latest comparison. */

@@ -156,7 +156,7 @@ describe('a version that may have been acknowledged', () => {
           ?.antiEntropy()
           .unreadable.map((left) => [left.key && new TextDecoder().decode(left.key), left.reason]);
       for (const node of [n1, n2]) {
-        assert.deepEqual(unreadableAt(node), [['the key', 'no other replica has it intact']]);
+        assert.deepEqual(unreadableAt(node), [['the key', 'no other replica has an intact copy']]);
       }
       assert.equal(await put(n3, 'written again', 3), 'stored');
       assert.equal(await cluster.waitUntil(() => areInSync(stage), 30 * second), true);

@@ -1,14 +1,13 @@
 /**
- * Recovers keys whose newest version is corrupt here and exists on no other node: asks the other replicas, and replaces the corrupt version
- * with theirs.
+ * Recovers keys whose newest version is corrupt on this node and exists on no other node, by replacing it with the other replicas' version.
  *
- * Anti-entropy repairs a corrupt record by fetching the same version from another replica. A version that reached only this disk can't be
- * fetched: it would make the key unreadable for ever, and win over the other replicas' versions. So one inquiry asks all other replicas
- * what they hold under the token (their testimony), and their versions replace the corrupt version where `mayForget` allows it. No state is
- * kept between inquiries.
+ * Anti-entropy repairs a corrupt record by fetching the same version from another replica. That is impossible if the version reached only
+ * this disk. Such a version would keep winning over the other replicas' older versions, so the key would stay unreadable for ever. An
+ * "inquiry" therefore requests a summary (a "testimony") from every other replica of the versions that it holds for the key's token. If
+ * `mayForget` allows it, their versions then replace the corrupt version. No state is kept between inquiries.
  *
- * An inquiry starts one request timeout after the corruption was noticed, and the version must have stayed corrupt all that time. By then,
- * any coordinator or reader that relied on this node's copy has either written it to the other replicas or given up.
+ * An inquiry starts one request timeout after the corruption was detected, and only replaces versions that stayed corrupt for that whole
+ * time. By then, any coordinator or reader that relied on this node's copy has either written it to the other replicas or given up.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -43,9 +42,9 @@ interface Statement {
   readonly records: readonly StoredRecord[];
 }
 
-/** A key that is unreadable here, and has not been restored from the other replicas yet. */
+/** A key that is unreadable on this node, and has not yet been restored from the other replicas. */
 export interface UnreadableKey {
-  /** Undefined if the key's bytes are corrupt too. */
+  /** The key; undefined if its bytes are corrupt too. */
   readonly key: Uint8Array | undefined;
   readonly token: Token;
   readonly partition: number;
@@ -69,14 +68,14 @@ export class DamageInquiry {
   readonly task: BackgroundTask;
   readonly #options: DamageInquiryOptions;
   readonly #owned: readonly OwnedPartition[];
-  /** Inquiries in a row that replaced nothing. */
+  /** The number of consecutive inquiries that replaced no version. */
   #fruitless = 0;
   #unreadable: readonly UnreadableKey[] = [];
 
   constructor(options: DamageInquiryOptions) {
     this.#options = options;
     const { placement, config, clock, observer } = options.nodeContext;
-    // While a partition moves, it is unknown which replicas must have had a version.
+    // Skip partitions that are moving between nodes, because it is unknown which of their replicas should hold a given version.
     this.#owned = ownedPartitions(placement, config.id).filter(({ isMoving }) => !isMoving);
     this.task = new BackgroundTask({
       name: 'damage-inquiry',
@@ -87,7 +86,7 @@ export class DamageInquiry {
     });
   }
 
-  /** The keys that the latest inquiry could not repair. A new write or a delete replaces the corrupt version. */
+  /** The keys that the latest inquiry could not repair. Overwriting or deleting such a key replaces its corrupt version. */
   get unreadable(): readonly UnreadableKey[] {
     return this.#unreadable;
   }
@@ -126,8 +125,8 @@ export class DamageInquiry {
   }
 
   /**
-   * Reads the versions again, because a read error may have been transient. Such a version counts as intact only after a successful read,
-   * and there may never be a client read.
+   * Re-reads the corrupt versions, in case the read error was transient. A version stays marked as corrupt until a read succeeds, and
+   * clients may never read it.
    */
   async #readAgain(found: readonly FoundDamage[]): Promise<void> {
     const { store } = this.#options;
@@ -135,19 +134,19 @@ export class DamageInquiry {
     await Promise.allSettled(versions.map(async ({ key, token }) => key && (await store.get(key, token))));
   }
 
-  /** The versions of this inquiry that are still corrupt. */
+  /** Returns the keys whose versions are still corrupt after the inquiry. */
   async #leftOf(inquired: readonly FoundDamage[]): Promise<readonly UnreadableKey[]> {
     const { isUp } = this.#options.nodeContext;
     const known = new Set(inquired.flatMap(({ damaged }) => damaged.map(versionName)));
     return (await this.#find()).flatMap(({ owned: { partition, others }, damaged }) => {
       const down = others.filter((owner) => !isUp(owner));
-      const reason = down.length > 0 ? `${down.join(', ')} is down` : 'no other replica has it intact';
+      const reason = down.length > 0 ? `${down.join(', ')} is down` : 'no other replica has an intact copy';
       const left = damaged.filter((version) => known.has(versionName(version)));
       return left.map(({ key, token, wallMs }) => ({ key, token, partition, wallMs, reason }));
     });
   }
 
-  /** Returns how many versions were replaced. */
+  /** Runs the inquiry for one partition. Returns the number of versions replaced. */
   async #inquire(
     { others }: OwnedPartition,
     damaged: readonly DamagedVersion[],
@@ -158,7 +157,7 @@ export class DamageInquiry {
     if (!others.every(isUp)) return 0;
     const tokens = distinct(damaged.map(({ token }) => token));
     observer.count('damage.inquiries');
-    // If any replica can't be asked, the inquiry fails.
+    // The inquiry fails unless every replica replies.
     const statements = await Promise.all(others.map((owner) => this.#ask(owner, tokens, signal)));
     let replaced = 0;
     for (const version of damaged) {
@@ -172,8 +171,8 @@ export class DamageInquiry {
       observer.count('damage.replaced');
       const token = textOfToken(version.token);
       const message =
-        `${config.id} can no longer read the version with timestamp ${version.wallMs} under token ${token}; ` +
-        'no other replica has it and it was never acknowledged, so their version has replaced it. ' +
+        `${config.id} can no longer read the version with timestamp ${version.wallMs} at token ${token}. ` +
+        "That version was never acknowledged and exists on no other replica, so it was replaced with the other replicas' version. " +
         'No repair is needed, but run a scrub to check the disk for more corruption';
       observer.log('warn', 'damage.replaced', message, { records: records.length });
     }
@@ -198,16 +197,18 @@ export class DamageInquiry {
 }
 
 /**
- * Returns true if a corrupt version that only this node had may be dropped. An acknowledged version is never dropped.
+ * Returns true if it is safe to drop a corrupt version, because it was provably never acknowledged.
  *
- * An acknowledged version is on W replicas, or a later version has superseded it there, so any N - W + 1 replicas include one of them.
- * Suppose that many other replicas are authoritative ("vouch"): they have lost no acknowledged write, and can read everything under the
- * token. If none holds a version at or above the corrupt version, it was never acknowledged. By the same argument, their highest version is
- * at or above every version acknowledged before it. A replica with corruption under the same token does not count: its corrupt version may
- * be the one in question, or a version that it superseded. With W = 1 there are never enough other replicas. See
- * docs/decisions/0018-damaged-and-alone.md.
+ * An acknowledged version, or a version that supersedes it, is on W replicas. Any N - W + 1 replicas include at least one of these W. So
+ * the proof needs N - W + 1 other replicas that are authoritative ("vouch"): they have lost no acknowledged write, and can read all their
+ * versions for the token. If none of them holds a version as new as the corrupt version, then the corrupt version was never acknowledged.
+ * By the same argument, their newest version is at least as new as every earlier acknowledged version.
  *
- * `others` has the testimony of each other replica, undefined if it was not asked or did not reply. `quorum` is the configured quorum.
+ * A replica that also has corruption at this token is not counted: its unreadable version may be the same version, or one that this version
+ * superseded. With W = 1 there are never enough other replicas. See docs/decisions/0018-damaged-and-alone.md.
+ *
+ * `others` has one testimony per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
+ * configured quorum.
  */
 export function mayForget(
   damaged: HlcTime,
@@ -225,7 +226,7 @@ export function mayForget(
   return vouching >= quorum.n - quorum.w + 1;
 }
 
-/** Returns the testimony if the records fetched afterwards match the Merkle hash in it; otherwise undefined. */
+/** Returns the replica's testimony for a token if its Merkle hash matches the records that were fetched afterwards; otherwise undefined. */
 function confirmed({ testimonies, records }: Statement, at: number, token: Token): Testimony | undefined {
   const testimony = testimonies[at];
   const sum = new RunningSum();
@@ -258,7 +259,7 @@ function newestOfEach(
   return newest;
 }
 
-/** In ascending order, without duplicates. */
+/** Returns the tokens in ascending order, without duplicates. */
 function distinct(tokens: readonly Token[]): Token[] {
   return tokens.toSorted(compareTokens).filter((token, index, all) => {
     const before = all[index - 1];

@@ -1,8 +1,9 @@
 /**
- * Transfers records to a replica, so that this node may delete them: hints, and records of partitions that it does not own.
+ * Transfers records to a replica, so that this node can delete its own copies. This is used for hints, and for records in partitions that
+ * this node does not own.
  *
- * The receiver fsyncs the records before it replies, whatever the durability setting: a copy that was on a disk must not end up only in
- * memory.
+ * The receiver fsyncs the records before it replies, regardless of the durability setting. Otherwise a record that was on disk could end up
+ * only in memory.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -15,13 +16,13 @@ import type { NodeContext } from '../node-context.ts';
 /** The result of handing over records. */
 export type HandOver =
   /**
-   * For each record, the reason for its refusal; undefined if the receiver has that version or a later one.
+   * The receiver replied. `refusals` has an error code for each record, or undefined if the receiver now has that version or a later one.
    */
   | { readonly kind: 'answered'; readonly refusals: readonly (ErrorCode | undefined)[] }
-  /** The outcome is unknown for all the records. */
+  /** The transfer failed, and it is unknown which records the receiver has stored. */
   | { readonly kind: 'failed'; readonly reason: string };
 
-/** Hands records to a node, which may be this one. Never rejects. */
+/** Transfers records to `receiver`, which may be this node. Never rejects. */
 export async function handOver(
   { calls, config, replica, checksum }: Pick<NodeContext, 'calls' | 'config' | 'replica' | 'checksum'>,
   receiver: NodeId,
@@ -42,7 +43,7 @@ export async function handOver(
   return { kind: 'answered', refusals: codesOf(result.refusals, records.length) };
 }
 
-/** One code for each record: its refusal, or undefined if it was taken. */
+/** Returns one entry per record: the error code if the record was refused, or undefined if it was accepted. */
 function codesOf(refusals: readonly RefusedRecord[], records: number): (ErrorCode | undefined)[] {
   const codes = new Array<ErrorCode | undefined>(records).fill(undefined);
   for (const { index, code } of refusals) codes[index] = code;
@@ -50,8 +51,9 @@ function codesOf(refusals: readonly RefusedRecord[], records: number): (ErrorCod
 }
 
 /**
- * True if this node may delete the record. A record below the tombstone GC watermark (`STALE_VERSION`) is obsolete: all replicas have
- * already converged up to that time.
+ * Whether this node may delete its copy of a record, given the receiver's reply. It may if the record was accepted, or refused as older
+ * than the tombstone GC watermark (`STALE_VERSION`). Such a record is obsolete, because all replicas have already converged up to that
+ * time.
  */
 export function isSettled(refusal: ErrorCode | undefined): boolean {
   return refusal === undefined || refusal === 'STALE_VERSION';

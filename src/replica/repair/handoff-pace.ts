@@ -1,15 +1,15 @@
 /**
- * Paces hinted handoff to a target that is back: additive increase while it is fast, multiplicative decrease when it is slow or refuses
- * (Chiu and Jain 1989, as in TCP).
+ * Paces hinted handoff to a target node that has come back up. The batch size grows additively while the target replies quickly, and is
+ * halved when the target is slow or refuses a batch (AIMD as in TCP; Chiu and Jain 1989).
  *
- * After each batch the sender pauses for as long as the target worked, which leaves a returning node half its time for its own clients. The
- * rate never exceeds `replicaLimits.hintReplayBytesPerSecond`.
+ * After each batch, the sender pauses for as long as the batch took. This leaves the target half of its time for its own clients. The rate
+ * never exceeds `replicaLimits.hintReplayBytesPerSecond`.
  */
 
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 
-/** A batch that takes longer than this delays the target's own clients. */
+/** The latency target for a batch. A slower batch delays the target node's own clients. */
 const quickMs = 50;
 const increase = 64;
 

@@ -1,13 +1,14 @@
 /**
- * Hinted handoff (DeCandia et al. 2007, §4.6): delivers the records stored for an unreachable replica once it is back.
+ * Hinted handoff (DeCandia et al. 2007, §4.6): delivers the records that were stored for an unreachable replica, once that replica is back
+ * up.
  *
- * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the stability
- * floor (the tombstone GC watermark, below which all replicas have converged). The hint of a plain write also stays until a quorum has
- * stored or superseded the write (W3, replay-writes.ts).
+ * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the tombstone
+ * GC watermark (the time up to which all replicas have converged). The hint for a blind (non-Paxos) write is also kept until a quorum has
+ * stored or superseded the write (see W3 in replay-writes.ts).
  *
- * Each target has its own task, so an unreachable target delays no other. A task sleeps until its target is reachable, sends batches at the
- * pace that the target can take, and backs off when the target fails or refuses. Undelivered hints stay in the store, and are delivered
- * after a restart.
+ * Each target has its own task, so an unreachable target does not delay the others. A task sleeps until its target is reachable, sends
+ * batches at a rate that the target can sustain, and backs off when the target fails or refuses them. Undelivered hints stay in the store,
+ * so they survive a restart.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -24,14 +25,14 @@ import { HandoffPace } from './handoff-pace.ts';
 import { cutIntoBatches, isSettled } from './hand-over.ts';
 import { deliverHints } from './replay-writes.ts';
 
-/** How long an idle task sleeps when nothing nudges it. */
+/** How long an idle task sleeps, unless `nudge` wakes it earlier. */
 const idleMs = 1_000;
 
 interface Pass {
   readonly next: Token;
   /** Whether the pass has removed any hint. */
   readonly hasSettled: boolean;
-  /** Why a hint could not be removed; empty if all were. */
+  /** The reason why a hint had to be kept in this pass; empty if no hint was kept. */
   readonly reason: string;
 }
 
@@ -40,7 +41,10 @@ export class HintedHandoff {
   readonly #store: Store;
   readonly #tasks = new Map<NodeId, BackgroundTask>();
   readonly #paces = new Map<NodeId, HandoffPace>();
-  /** The position of the current pass through each target's hints. Undeliverable hints must not block the hints after them. */
+  /**
+   * The position of the current pass through each target's hints. Resuming from this position keeps undeliverable hints from blocking later
+   * hints.
+   */
   readonly #passes = new Map<NodeId, Pass>();
   #delivered = 0;
 
@@ -48,7 +52,7 @@ export class HintedHandoff {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
     const { config, clock, observer } = this.#nodeContext;
-    // This node is a target too: after a change of ownership it may own the key of a hint that it keeps.
+    // This node is a target too: after an ownership change, it may be a replica of a key for which it stores a hint.
     const { hintRetryMsMin, hintRetryMsMax } = config.timing;
     for (const { id } of config.members) {
       this.#paces.set(id, new HandoffPace({ min: hintRetryMsMin, max: hintRetryMsMax }));
@@ -65,12 +69,12 @@ export class HintedHandoff {
     }
   }
 
-  /** Hints delivered since the start. */
+  /** The number of hints delivered since this object was created. */
   get delivered(): number {
     return this.#delivered;
   }
 
-  /** Why the newest attempt to deliver failed; empty if none failed. */
+  /** The last delivery error of any one target; empty if no target has an error. */
   get lastError(): string {
     for (const task of this.#tasks.values()) {
       if (task.lastError !== '') return task.lastError;
@@ -82,7 +86,10 @@ export class HintedHandoff {
     for (const task of this.#tasks.values()) task.start();
   }
 
-  /** Resumes delivery immediately when a peer is back, since it may be the target of hints or complete their quorum. */
+  /**
+   * Called when a peer comes up. Resumes delivery to all targets immediately, since the peer may be a target itself, or may complete the
+   * quorum that a hinted write needs.
+   */
   onPeerUp(): void {
     for (const { target } of this.#store.hints()) {
       this.#passes.delete(target);
@@ -95,7 +102,7 @@ export class HintedHandoff {
     await Promise.all([...this.#tasks.values()].map((task) => task.stop()));
   }
 
-  /** Delivers some of the hints. Returns how long to wait before the next delivery. */
+  /** Delivers the target's next hints. Returns how long to wait before the next delivery. */
   async #deliver(target: NodeId, signal: AbortSignal): Promise<number> {
     const { config, clock, isUp } = this.#nodeContext;
     const pace = this.#paces.get(target);
@@ -135,7 +142,7 @@ export class HintedHandoff {
     return further.hasSettled ? config.timing.hintRetryMsMin : this.#backOff(target, pace, further.reason);
   }
 
-  /** Removes a hint that its target has stored, or has refused as below the stability floor. */
+  /** Removes a hint if its target has stored the record, or has refused it as older than the tombstone GC watermark. */
   async #settle(target: NodeId, record: StoredRecord, refusal: ErrorCode | undefined): Promise<void> {
     const { observer } = this.#nodeContext;
     if (!isSettled(refusal)) return;
@@ -148,11 +155,11 @@ export class HintedHandoff {
     observer.count('hints.delivered');
   }
 
-  /** Backs off longer with each consecutive failure, up to the limit, and reports the reason. */
+  /** Returns the backoff delay after a failure. Logs the first of a series of failures, and throws once the delay reaches its maximum. */
   #backOff(target: NodeId, pace: HandoffPace, reason: string): number {
     const pauseMs = pace.failed();
     if (pace.failures === 1) {
-      const message = `hints for ${target} are not delivered yet: ${reason}`;
+      const message = `could not deliver hints to ${target}, will retry: ${reason}`;
       this.#nodeContext.observer.log('info', 'handoff.delayed', message, { target, pauseMs });
     }
     if (pauseMs >= this.#nodeContext.config.timing.hintRetryMsMax) {

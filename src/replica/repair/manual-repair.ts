@@ -1,9 +1,9 @@
 /**
- * A repair that an operator asked for: this node and every live peer that shares partitions with it sync with each other now, even if their
- * Merkle hashes are equal.
+ * A repair requested by an operator. This node immediately syncs in both directions with every live peer that shares partitions with it,
+ * even if their Merkle hashes are equal.
  *
- * Each side still only pulls. This node polls a peer with `compare-now` until the peer reports that it has finished. The report counts the
- * records that both sides fetched.
+ * As in background anti-entropy, each side only pulls. This node sends `compare-now` to make the peer pull, and repeats it until the peer
+ * reports that it has finished. The repair report counts the records that each side fetched.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -14,17 +14,17 @@ import type { NodeContext } from '../node-context.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { OwnerExchange } from './owner-exchange.ts';
 
-/** How often a repair asks for progress. */
+/** How often a repair polls each peer for its progress. */
 const pollMs = 50;
 
 export interface RepairOptions {
   readonly nodeContext: NodeContext;
   readonly antiEntropy: AntiEntropy;
-  /** Partitions to compare; undefined for all that this node owns. */
+  /** The partitions to compare; undefined for all partitions that this node owns. */
   readonly partitions: readonly number[] | undefined;
   /** Called repeatedly with the progress. */
   readonly onProgress: (report: RepairReport) => void;
-  /** Stops the waiting. Sessions that have started continue. */
+  /** Aborts waiting for the result. Anti-entropy sessions that have already started keep running. */
   readonly signal: AbortSignal;
 }
 

@@ -1,9 +1,9 @@
 /**
- * The client side of the anti-entropy RPCs to one peer. It validates every reply: the reply must have the right kind and order, stay within
- * the request, and make progress.
+ * The client side of the anti-entropy RPCs to one peer. It counts the bytes sent and received, and validates every reply: a reply must be
+ * of the expected kind, be correctly ordered, contain only requested data, and advance the cursor if it is partial.
  *
- * An invalid reply is rejected as a whole (`FRAME_INVALID`), and the session with that peer fails. It also fails if the peer is
- * unreachable. The exchange counts the bytes sent and received.
+ * An invalid reply is rejected as a whole (`FRAME_INVALID`). The session with the peer fails after an invalid reply, or if the peer is
+ * unreachable.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -46,7 +46,7 @@ export class OwnerExchange {
     readonly peer: NodeId;
     readonly calls: Pick<RemoteCalls, 'ask'>;
     readonly timeoutMs: number;
-    /** False once the peer has restarted: its new incarnation may hold fewer records. */
+    /** Returns false once the peer has restarted. The exchange must then stop, because the peer may have lost records in the restart. */
     readonly isSameLife: () => boolean;
     /** Cancels the RPC in flight. */
     readonly signal: AbortSignal;
@@ -73,7 +73,7 @@ export class OwnerExchange {
     const timeoutMs = this.#timeoutMs;
     const reply = await this.#ask({ kind: 'partition-sums', timeoutMs, upToMs, partitions });
     if (reply.kind !== 'partition-sums' || reply.states.length !== partitions.length) {
-      throw this.#nonsense('sums of other partitions');
+      throw this.#nonsense('expected one Merkle hash per requested partition');
     }
     return reply.states;
   }
@@ -81,7 +81,7 @@ export class OwnerExchange {
   async rangeSums(ranges: readonly TokenRange[], upToMs: number | undefined): Promise<readonly VersionSum[]> {
     const reply = await this.#ask({ kind: 'range-sums', timeoutMs: this.#timeoutMs, upToMs, ranges });
     if (reply.kind !== 'range-sums' || reply.sums.length !== ranges.length) {
-      throw this.#nonsense('sums of other ranges');
+      throw this.#nonsense('expected one Merkle hash per requested range');
     }
     return reply.sums;
   }
@@ -89,7 +89,7 @@ export class OwnerExchange {
   async versions(ranges: readonly TokenRange[]): Promise<VersionsReply> {
     const reply = await this.#ask({ kind: 'list-versions', timeoutMs: this.#timeoutMs, ranges });
     if (reply.kind !== 'versions' || !isListOf(reply.versions, ranges, reply.next)) {
-      throw this.#nonsense('versions that were not asked for');
+      throw this.#nonsense('expected an ordered list of versions within the requested ranges');
     }
     return reply;
   }
@@ -101,13 +101,13 @@ export class OwnerExchange {
       reply.records.every((record) => isInRange(record.token, range)) &&
       (reply.next === undefined ||
         (isInRange(reply.next, range) && compareTokens(reply.next, range.first) > 0));
-    if (!isAsked) throw this.#nonsense('records that were not asked for');
+    if (!isAsked) throw this.#nonsense('expected records and a cursor within the requested range');
     return reply;
   }
 
   async tokens(tokens: readonly Token[]): Promise<Records> {
     const reply = await this.#ask({ kind: 'fetch-tokens', timeoutMs: this.#timeoutMs, tokens });
-    if (reply.kind !== 'records') throw this.#nonsense('no records');
+    if (reply.kind !== 'records') throw this.#nonsense('expected a list of records');
     const asked = new Set(tokens.map(tokenName));
     const { records, next } = reply;
     const [first] = tokens;
@@ -115,14 +115,14 @@ export class OwnerExchange {
       records.every((record) => asked.has(tokenName(record.token))) &&
       (next === undefined ||
         (asked.has(tokenName(next)) && first !== undefined && compareTokens(next, first) > 0));
-    if (!isAsked) throw this.#nonsense('records that were not asked for');
+    if (!isAsked) throw this.#nonsense('expected records and a cursor within the requested tokens');
     return reply;
   }
 
   async testify(tokens: readonly Token[]): Promise<readonly Testimony[]> {
     const reply = await this.#ask({ kind: 'testify', timeoutMs: this.#timeoutMs, tokens });
     if (reply.kind !== 'testimonies' || reply.testimonies.length !== tokens.length) {
-      throw this.#nonsense('testimonies of other tokens');
+      throw this.#nonsense('expected one version summary per requested token');
     }
     return reply.testimonies;
   }
@@ -130,7 +130,7 @@ export class OwnerExchange {
   async compareNow(session: number, partitions: readonly number[]): Promise<CompareProgress> {
     const timeoutMs = this.#timeoutMs;
     const reply = await this.#ask({ kind: 'compare-now', timeoutMs, session, partitions });
-    if (reply.kind !== 'compare-progress') throw this.#nonsense('no progress');
+    if (reply.kind !== 'compare-progress') throw this.#nonsense('expected a progress report');
     return reply;
   }
 
@@ -150,24 +150,32 @@ export class OwnerExchange {
         this.#receivedBytes += frameBytes(healingReplies, result);
         return result;
       case 'refused':
-        throw new StoreError(result.code, `${this.peer} refuses ${request.kind}: ${result.message}`);
+        throw new StoreError(
+          result.code,
+          `${this.peer} refused the ${request.kind} request: ${result.message}`,
+        );
       case 'timeout':
       case 'unreachable':
-        throw new StoreError('NOT_READY', `${this.peer} does not answer ${request.kind} (${result.kind})`, {
-          retryable: true,
-        });
+        throw new StoreError(
+          'NOT_READY',
+          `${this.peer} did not reply to the ${request.kind} request (${result.kind})`,
+          {
+            retryable: true,
+          },
+        );
       default:
-        throw this.#nonsense(`a ${result.kind}`);
+        throw this.#nonsense(`unexpected reply type ${result.kind}`);
     }
   }
 
   #nonsense(what: string): StoreError {
-    return new StoreError('FRAME_INVALID', `${this.peer} answered with ${what}`);
+    return new StoreError('FRAME_INVALID', `${this.peer} sent an invalid anti-entropy reply: ${what}`);
   }
 }
 
 /**
- * True if the versions are in token order, within the ranges, and below `next`. `next` must be within the ranges too, and past their start.
+ * Validates a reply to `list-versions`. The versions must be in token order, within the ranges, and before the cursor `next`. The cursor
+ * must be within the ranges too, and after the start of the first range.
  */
 function isListOf(
   versions: readonly SummedVersion[],

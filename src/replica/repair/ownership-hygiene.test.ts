@@ -90,7 +90,10 @@ test('nothing is deleted while one replica is down, and the reason is shown', ()
     owners[2]?.crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(40 * second);
     assert.equal(await heldBy(stranger, records), 10);
-    assert.match(hygieneOf(stranger)?.lastError ?? '', /a replica of partition 5 is down/);
+    assert.match(
+      hygieneOf(stranger)?.lastError ?? '',
+      /partition 5: at least one of its replicas .* is down/,
+    );
     assert.equal(await cluster.startAll(10 * second), true);
     assert.equal(await cluster.waitUntil(() => stranger.store?.status().keys === 0, 30 * second), true);
     for (const owner of owners) assert.equal(await heldBy(owner, records), 10);

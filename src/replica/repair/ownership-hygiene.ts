@@ -1,15 +1,16 @@
 /**
- * Moves misplaced data, so that records are only on their N replicas, and hints are only addressed to replicas.
+ * Moves misplaced data, so that records are stored only on their N replicas, and hints are addressed only to replicas.
  *
- * A change of the nodes file leaves two kinds of misplaced records. Both go to the current replicas by the ordinary merge:
- * - Records of partitions that this node no longer owns. Each is deleted here once every replica has it, or a later version, durably. Until
- *   then it stays, because it may be the last copy. Once W replicas have it, a hint is stored instead for any replica that refuses it
- *   because of a higher Paxos promise. Waiting could deadlock: the round that clears the promise may need the new replicas, which vote only
- *   after the hand-over.
- * - Hints for a target that no longer owns the key, or has left the cluster. That target would never take them, and the oldest hint holds
- *   back tombstone GC in all partitions. A replica that is down or refuses gets a new hint, stored here like any other, so the other
- *   replicas get the write without waiting. If no quorum has stored or superseded a plain write, a hint for it is stored for every replica
- *   (replay-writes.ts).
+ * A change to the nodes file leaves two kinds of misplaced data. Both kinds are sent to the current replicas, which merge them as usual:
+ *
+ * - Records in partitions that this node no longer owns. Such a record may be the last copy, so it is deleted only once every replica has
+ *   durably stored it or a later version. There is one exception: if W replicas have the record, and the rest refuse it because of a higher
+ *   Paxos promise, hints are stored for the rest. Waiting for them could deadlock: the round that clears the promise may need the new
+ *   replicas, which vote only after the hand-over.
+ * - Hints for a target that no longer owns the key, or has left the cluster. That target would never accept them, and the oldest hint holds
+ *   back tombstone GC in all partitions. If a current replica is down or refuses the record, this node stores a new hint for that replica,
+ *   so that the other replicas get the write without waiting. For a blind (non-Paxos) write that no quorum has yet stored or superseded, a
+ *   hint is stored for every replica (replay-writes.ts).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -30,12 +31,12 @@ import type { AntiEntropyPace } from './anti-entropy-pace.ts';
 const lookMs = 10_000;
 
 export interface HygieneStatus {
-  /** Partitions that this node does not own but holds records of. */
+  /** The number of partitions that this node does not own but still has records in. */
   readonly foreignPartitions: number;
   readonly foreignRecords: number;
-  /** Hints whose target did not own the key at the last check. */
+  /** The number of hints that were still addressed to a non-replica after the last check. */
   readonly strandedHints: number;
-  /** Records and hints that were handed to their replicas and deleted here, since the start. */
+  /** The total number of records and hints that were transferred to their replicas and then deleted from this node. */
   readonly handedOver: number;
   readonly lastError: string;
 }
@@ -64,7 +65,7 @@ export class OwnershipHygiene {
       observer,
       iterate: (signal) => this.#iterate(signal),
       pauseAfterErrorMs: lookMs,
-      // Give the replicas time to connect, or they would count as down.
+      // Delay the first check until the replicas have had time to connect. Otherwise they would appear to be down.
       firstAfterMs: config.timing.peerDownAfterMs,
     });
   }
@@ -82,7 +83,7 @@ export class OwnershipHygiene {
 
   async #iterate(signal: AbortSignal): Promise<number> {
     this.#lastError = '';
-    // Acknowledged writes may exist only in hints, so hints go first.
+    // Move the hints first, because a hint may be the only copy of an acknowledged write.
     await this.#readdressHints(signal);
     for (const partition of this.#foreignPartitions()) {
       if (signal.aborted) break;
@@ -103,7 +104,7 @@ export class OwnershipHygiene {
     this.#strandedHints = left;
   }
 
-  /** Moves the target's hints in a partition to the partition's replicas. Returns how many hints must stay. */
+  /** Moves the target's hints in a partition to the partition's replicas. Returns the number of hints that could not be moved. */
   async #readdressPartition(target: NodeId, partition: number, signal: AbortSignal): Promise<number> {
     const range = treeRange(treeRoot(partition), this.#nodeContext.placement.partitions);
     for (;;) {
@@ -123,8 +124,8 @@ export class OwnershipHygiene {
   }
 
   /**
-   * Hands records to all replicas, or stores hints for them. Returns the records that every replica has either stored or will get from a
-   * hint.
+   * Sends records to all replicas, and stores hints for replicas that do not accept them. Returns the records that every replica has either
+   * stored or will receive through a hint.
    */
   async #placeAtOwners(
     partition: number,
@@ -134,8 +135,8 @@ export class OwnershipHygiene {
     const { placement, isUp } = this.#nodeContext;
     const writes = records.filter((record) => needsQuorum(this.#nodeContext, record));
     const replayed = await replayWrites(this.#nodeContext, { signal }, writes);
-    // Replicas that are down come first: if there is no space for their hints, the live replicas are not sent the same records at every
-    // check.
+    // Handle the replicas that are down first. If there is no space for their hints, the records are skipped, rather than resent to the
+    // live replicas at every check.
     const owners = placement
       .owners(partition)
       .toSorted((one, other) => Number(isUp(one)) - Number(isUp(other)));
@@ -160,12 +161,15 @@ export class OwnershipHygiene {
     } catch (error) {
       const code = errorCodeOf(error);
       if (isSettled(code) || (code === 'AGREED' && isReplayed)) return true;
-      this.#lastError = `no hint for ${owner} can be stored: ${errorMessageOf(error)}`;
+      this.#lastError = `could not store a hint for ${owner}: ${errorMessageOf(error)}`;
       return false;
     }
   }
 
-  /** Hands records to a replica. Returns the records that it has not confirmed as durable, each with its refusal if there is one. */
+  /**
+   * Sends records to a replica. Returns the records that the replica has not confirmed as durable, each mapped to its error code if it has
+   * one.
+   */
   async #refusedBy(
     owner: NodeId,
     records: readonly StoredRecord[],
@@ -195,12 +199,15 @@ export class OwnershipHygiene {
     return foreign;
   }
 
-  /** Goes through a partition once. Records that could not be handed over stay for the next time. */
+  /**
+   * Transfers the records of a partition to its replicas, in a single pass. Records that could not be transferred are retried at the next
+   * check.
+   */
   async #handOverPartition(partition: number, signal: AbortSignal): Promise<void> {
     const { placement, clock, isUp } = this.#nodeContext;
     const owners = placement.owners(partition);
     if (!owners.every((owner) => isUp(owner))) {
-      this.#lastError = `a replica of partition ${partition} is down (${owners.join(', ')})`;
+      this.#lastError = `can't hand over partition ${partition}: at least one of its replicas (${owners.join(', ')}) is down`;
       return;
     }
     let range: TokenRange | undefined = treeRange(treeRoot(partition), placement.partitions);
@@ -218,7 +225,7 @@ export class OwnershipHygiene {
     }
   }
 
-  /** Hands misplaced records to all their replicas. Returns the records that may be deleted here. */
+  /** Sends misplaced records to all their replicas. Returns the records that this node may now delete. */
   async #giveToOwners(owners: readonly NodeId[], batch: readonly StoredRecord[]): Promise<StoredRecord[]> {
     const refused = await Promise.all(owners.map((owner) => this.#refusedBy(owner, batch)));
     const isGiven = async (record: StoredRecord): Promise<boolean> => {
