@@ -302,7 +302,7 @@ describe('a checkpoint', () => {
     const warnings: string[] = [];
     const opened = await openTestStore(disk.session(), { partitions: 4, observer: warningsTo(warnings) });
     assert.equal(await countHeld(opened, recordsOf(20)), 20);
-    assert.match(warnings[0] ?? '', /checkpoint 1 is set aside and the index rebuilt: .*unexpected table 4/);
+    assert.match(warnings[0] ?? '', /rejected checkpoint 1; rebuilding the index .*unexpected table 4/);
   });
 
   test('that is corrupt is replaced by the one before', async () => {

@@ -1,9 +1,11 @@
 /**
- * A helper process of a test cluster. It kills the nodes after the test run, and simulates network partitions between them.
+ * A helper process for a test cluster. It kills the nodes after the test run, and simulates network partitions between them.
  *
- * A killed test run cannot clean up, so this process does: its IPC channel closes however the test run ends. Nodes reach each other
- * through TCP proxies in this process, one for each direction, so that a partition needs no special rights on the machine. A cut
- * link stays silent, as in a real partition; restoring it closes its connections.
+ * Cleanup happens here because a killed test runner cannot clean up. This process sees its IPC channel close no matter how the runner
+ * exits.
+ *
+ * Nodes reach each other through TCP proxies in this process, one for each direction, so simulating a partition needs no special
+ * privileges. A cut link forwards nothing but keeps its connections open, as in a real partition. Restoring the link closes them.
  */
 
 import { rm } from 'node:fs/promises';
@@ -33,10 +35,13 @@ export type ToKeeper =
       readonly configs: readonly string[];
     };
 
-/** The ports of the links, in their order; empty for all other messages. */
+/** The reply to a message. For `connect`, it lists the proxy port of each link, in request order. For other messages it is empty. */
 export type FromKeeper = readonly number[];
 
-/** A node that has already read its nodes file writes its pid file within this time. */
+/**
+ * The delay before the second search for node processes. A starting node that has already read its config file writes its pid file within
+ * this time.
+ */
 const secondLookMs = 500;
 
 class LinkProxy {
@@ -106,7 +111,7 @@ async function cleanUp(): Promise<void> {
   if (kept === undefined) return;
   const { folder, dataDir, configs } = kept;
   const clusters = await Promise.all(configs.map((config) => openLocalCluster({ config, dataDir })));
-  // A node that is about to start exits if its nodes file is missing.
+  // Remove the config files first, so that any node that is still starting exits.
   await Promise.all(configs.map((config) => rm(config)));
   for (let look = 0; look < 2; look++) {
     if (look > 0) await sleep(secondLookMs);
@@ -124,5 +129,5 @@ process.on('message', (message: ToKeeper) => {
 process.once('disconnect', () => {
   void cleanUp().finally(() => process.exit());
 });
-// A terminal also signals this process, which must outlive the test run.
+// Ignore terminal signals such as Ctrl-C, which also reach this process. It must outlive the test run to clean up.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => undefined);

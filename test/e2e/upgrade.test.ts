@@ -96,9 +96,6 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   const again = ['serve', '--id', 'n1', '--config', cluster.local.configPath, '--data-dir', data];
   const { code, stderr } = await runCommand(again, { main: former });
   assert.notEqual(code, 0);
-  assert.match(
-    stderr,
-    /a newer version has written there.*nothing was changed|format \d+.*start a newer one/,
-  );
+  assert.match(stderr, /newer version has written .*nothing was changed|format \d+.*start a newer one/);
   assert.deepEqual(await contentOf(data), before);
 }

@@ -186,7 +186,7 @@ test('a checkpoint is rejected when truncated anywhere or followed by anything',
     assert.equal((await load(disk)).result.kind, 'rejected', `cut to ${length}`);
   }
   disk.writeNow(path, Uint8Array.of(...whole, 0));
-  assert.match(reasonOf((await load(disk)).result), /continues after its end/);
+  assert.match(reasonOf((await load(disk)).result), /has trailing bytes after its last section/);
 });
 
 test('a missing, unreadable or renamed checkpoint is rejected with the reason', async () => {
@@ -199,7 +199,7 @@ test('a missing, unreadable or renamed checkpoint is rejected with the reason', 
 
   await disk.rename(path, checkpointPath(13));
   const renamed = await loadCheckpoint(disk, { number: 13, checksum: crc32, visit: () => undefined });
-  assert.match(reasonOf(renamed), /checkpoint 12 under another name/);
+  assert.match(reasonOf(renamed), /checkpoint 12, which does not match the file name/);
 });
 
 test('the visitor that takes the tables may reject the checkpoint', async () => {

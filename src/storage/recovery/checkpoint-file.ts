@@ -1,18 +1,18 @@
 /**
- * A checkpoint is a copy of the index, so that a start replays only the log's tail.
+ * A checkpoint is a copy of the index, so that startup replays only the tail of the log.
  *
- * `snapshot/<number>.ckpt`: sections as in section-file.ts, with records as in checkpoint-records.ts, of
- * these kinds in this order: 1 head · 2 table parts · 3 actors · 6 branches · 4 segments · 5 tail.
+ * `snapshot/<number>.ckpt` consists of sections (section-file.ts) that hold records (checkpoint-records.ts). It has these section kinds,
+ * in this order: 1 head · 2 table parts · 3 actors · 6 branches · 4 segments · 5 tail.
  *
  * Format 2 has no branches, and shorter slots. It is written while the cluster's compatibility level allows a downgrade to a
  * release that reads only format 2. Callers see slots of the full width in either case.
  *
- * The checkpoint is fuzzy: tables are dumped one by one while writes continue. They hold everything before the
- * head's position, and some later changes. A replay from the position merges, so it may repeat these. Actors,
- * branches and segments come last, so that every ordinal in a slot is covered. A checkpoint only saves time: if it is
- * inconsistent, the index is rebuilt from the log.
+ * The checkpoint is fuzzy: tables are dumped one by one while writes continue. They reflect every log entry before the log position in the
+ * head, and some later entries. Replay is idempotent, so applying those later entries again is harmless. Actors, branches and segments come
+ * last, so that they include every ordinal that an index slot refers to. A checkpoint only saves time: if it is inconsistent, the index is
+ * rebuilt from the log.
  *
- * A "branch" is the first segment of a key, by which prefix scans filter.
+ * A "branch" is a top-level key prefix, which prefix scans use as a filter. An "actor" is the writer id in a version id.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
@@ -57,7 +57,7 @@ export type CheckpointLoad =
 type TableVisitor = (table: CheckpointTable) => void | Promise<void>;
 
 export const checkpointFormat = { magic: 0x4d44434b, format: 3 };
-/** compat(0.2.0) */
+/** compat(0.2.0): the checkpoint format of that release. */
 export const formerCheckpointFormat = 2;
 const formerSlotWords = 8;
 const headKind = 1;
@@ -71,7 +71,7 @@ export function checkpointPath(number: number): string {
   return `${snapshotDirectory}/${String(number).padStart(8, '0')}.ckpt`;
 }
 
-/** The number in a file name without its folder; undefined if it is not the name of a checkpoint. */
+/** Parses the checkpoint number from a file's base name. Returns undefined if the name is not a checkpoint name. */
 export function parseCheckpointName(name: string): number | undefined {
   const match = /^(\d{8,10})\.ckpt$/.exec(name);
   if (match === null) return undefined;
@@ -82,10 +82,11 @@ export function parseCheckpointName(name: string): number | undefined {
 }
 
 /**
- * Writes a checkpoint, and resolves to the file's length once it is durable under its final name. `tables` are consumed one at a
- * time, with writes in between; empty tables may be left out. `finish` is called after the last table. Its result must cover every
- * ordinal in the tables, and by then every log entry that the tables point to must be durable. The folder must exist. Rejects with
- * the disk's error.
+ * Writes a checkpoint, and resolves to the file's length once it is durable under its final name. The folder must exist. Rejects if the
+ * disk fails.
+ *
+ * `tables` is consumed one table at a time, and may omit empty tables. `finish` is called after the last table. Its result must include
+ * every ordinal that the tables refer to. Before `finish` resolves, every log entry that the tables point to must be durable.
  */
 export async function writeCheckpoint(
   disk: Disk,
@@ -124,9 +125,9 @@ export async function writeCheckpoint(
 }
 
 /**
- * Loads a checkpoint and passes each table to `visit`, which may keep its words, or reject the checkpoint by throwing a
- * `StoreError`. Corruption and disk errors also return the result `rejected`. After a rejection the caller must discard all visited
- * tables.
+ * Loads a checkpoint and passes each table to `visit`. The visitor may keep the table's `words` array, and may reject the checkpoint by
+ * throwing a `StoreError`. Corruption and disk errors also give the result `rejected`. After a rejection, the caller must discard all
+ * visited tables.
  */
 export async function loadCheckpoint(
   disk: Disk,
@@ -143,20 +144,23 @@ export async function loadCheckpoint(
   if (sections.kind === 'rejected') return sections;
   const { head, tail, format } = reader;
   if (head === undefined || tail === undefined) {
-    return { kind: 'rejected', reason: `${path} lacks its head or its tail` };
+    return { kind: 'rejected', reason: `${path} lacks its head or its tail section` };
   }
   if (head.number !== options.number) {
-    return { kind: 'rejected', reason: `${path} is checkpoint ${head.number} under another name` };
+    return {
+      kind: 'rejected',
+      reason: `${path} contains checkpoint ${head.number}, which does not match the file name`,
+    };
   }
   return { kind: 'loaded', checkpoint: { ...head, ...tail, bytes: sections.bytes, format } };
 }
 
-/** Words of a slot in a format. */
+/** The number of 32-bit words per index slot in the given checkpoint format. */
 function widthIn(format: number): number {
   return format === formerCheckpointFormat ? formerSlotWords : slotWords;
 }
 
-/** Splits a table over sections, and writes each complete section before it fills the next. */
+/** Splits a table across sections. Each full section is written to disk before the next is filled. */
 async function writeTable(writer: SectionWriter, table: CheckpointTable, width: number): Promise<void> {
   const overhead = partOverheadBytes(table);
   const [slots, slotBytes] = [table.words.length / width, 4 * width];
@@ -170,7 +174,7 @@ async function writeTable(writer: SectionWriter, table: CheckpointTable, width: 
   }
 }
 
-/** Puts the sections together; throws `LOG_CORRUPT` if they don't fit. */
+/** Assembles a checkpoint from its sections. Throws `LOG_CORRUPT` if they are inconsistent. */
 class CheckpointReader {
   head: CheckpointHead | undefined;
   tail: CheckpointTail | undefined;
@@ -180,7 +184,7 @@ class CheckpointReader {
   readonly #branches: Uint8Array[] = [];
   readonly #segments: CheckpointSegment[] = [];
   #slots = 0;
-  /** The table being read, and the number of its slots so far. */
+  /** The table being read. `#filled` counts the slots read into it so far. */
   #table: CheckpointTable | undefined;
   #filled = 0;
 
@@ -202,7 +206,7 @@ class CheckpointReader {
       else if (kind === actorKind) this.#actors.push(actorField.read(reader));
       else if (kind === branchKind) this.#branches.push(branchField.read(reader));
       else if (kind === segmentKind) this.#segments.push(segmentField.read(reader));
-      else throw malformed(`section kind ${kind} is unknown or too long`);
+      else throw malformed(`section kind ${kind} is unknown, or the section has trailing bytes`);
     }
   }
 
@@ -212,7 +216,7 @@ class CheckpointReader {
     const filled = this.#filled + part.slotsHere;
     const isNext = table.spaceName === part.spaceName && table.table === part.table && part.slotsHere > 0;
     if (!isNext || filled * width > table.words.length) {
-      throw malformed(`a part of table ${part.table} does not follow the one before`);
+      throw malformed(`a part of table ${part.table} does not follow on from the previous part`);
     }
     new Uint8Array(table.words.buffer, 4 * this.#filled * width).set(part.slots);
     this.#filled = filled;
@@ -229,7 +233,7 @@ class CheckpointReader {
     const { spaceName, table, slotsInTable } = part;
     const width = widthIn(this.format);
     if (4 * slotsInTable * width > bytesMax) {
-      throw malformed(`table ${table} of ${slotsInTable} slots is longer than the file`);
+      throw malformed(`table ${table} declares ${slotsInTable} slots, which would be longer than the file`);
     }
     this.#filled = 0;
     return { spaceName, table, words: new Uint32Array(slotsInTable * width) };
@@ -242,7 +246,7 @@ class CheckpointReader {
       counts.actors !== this.#actors.length ||
       counts.segments !== this.#segments.length
     ) {
-      throw malformed('its numbers of slots, actors or segments do not match its tail');
+      throw malformed("the checkpoint's slot, actor or segment counts do not match its tail section");
     }
     this.tail = {
       actors: this.#actors,

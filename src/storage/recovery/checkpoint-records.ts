@@ -1,10 +1,10 @@
 /**
- * The records of a checkpoint, big-endian. Pure: bytes and structure only. Their order in the file is in
- * checkpoint-file.ts.
+ * Encodes and decodes the records of a checkpoint (big-endian, no I/O). For their order in the file, see checkpoint-file.ts.
  *
- * A "branch" is the first segment of a key, by which prefix scans filter. The batch mark is a random number that identifies a segment and
- * starts each of its batches. A "sequence" is a log sequence number: the count of entries appended before a given point.
- * A "drop" is a log entry that removes a record locally. log/segment.ts explains `dropBytes`, `collectedBytes` and `cleanSequence`.
+ * A "branch" is a top-level key prefix, which prefix scans use as a filter. An "actor" is the writer id in a version id. The batch mark is
+ * a random number that identifies a segment and starts each of its batches. A "sequence" is a log sequence number: the count of entries
+ * appended before a given point. A "drop" is a log entry that removes a record locally. log/segment.ts explains `dropBytes`,
+ * `collectedBytes` and `cleanSequence`.
  *
  *   head     0  u32  number              4  u32  partitions
  *            8  u32  position: segment  12  u48  position: offset
@@ -14,7 +14,7 @@
  *   a table  8  u32  slots here         12  u8   space name length
  *           13  u24  zero               16       space name, slots (index-slot.ts, 40 bytes each; 32 in format 2)
  *   actor    0  u8   length              1       name; actors are stored in ordinal order, from 0
- *   branch   0  u8   length              1       name, in the order of ordinals; not in format 2
+ *   branch   0  u8   length              1       name; stored in ordinal order; absent in format 2
  *   segment  0  u16  ordinal             2  u8   flags: 1 sealed, 2 may hold hints, 4 damaged
  *            3  u8   file name length    4  u32  batch mark
  *            8  u48  sequence           14  u48  end of its last batch
@@ -42,26 +42,23 @@ import {
 } from '../../core/fields.ts';
 import { slotWords } from '../index/index-slot.ts';
 
-/** Facts fixed at the start of a checkpoint. */
+/** The first record of a checkpoint: values that are fixed before any table is dumped. */
 export interface CheckpointHead {
   /** Number of the checkpoint in this data directory; part of the file name. */
   readonly number: number;
-  /** Number of partitions, each of which has a table of the node's own records. */
+  /** Number of partitions. Each partition has one index table, for the records that this node holds as a replica. */
   readonly partitions: number;
-  /**
-   * The tables hold every batch before this position, and replay starts here. `segmentId` is the segment's
-   * first id.
-   */
+  /** The log position at which replay starts. The tables reflect every batch before it. `segmentId` is the segment's `firstId`. */
   readonly position: { readonly segmentId: number; readonly offset: number };
   /** Number of entries in the whole log before the position. */
   readonly sequence: number;
 }
 
-/** Facts known only after the last table is dumped. */
+/** The last records of a checkpoint: values that are known only after all tables are dumped. */
 export interface CheckpointTail {
-  /** By ordinal. */
+  /** Actor names, indexed by ordinal. */
   readonly actors: readonly string[];
-  /** The dictionary of branch-table.ts. */
+  /** Branch names, in ordinal order (see branch-table.ts). */
   readonly branches: readonly Uint8Array[];
   /** Every segment file that a slot may point to, or that replay needs. */
   readonly segments: readonly CheckpointSegment[];
@@ -69,9 +66,9 @@ export interface CheckpointTail {
 }
 
 export interface CheckpointSegment {
-  /** Its ordinal in the slots. */
+  /** The number by which index slots refer to this segment. */
   readonly ordinal: number;
-  /** Name without the folder. */
+  /** The file's base name. */
   readonly fileName: string;
   readonly batchMark: number;
   readonly sequence: number;
@@ -86,11 +83,11 @@ export interface CheckpointSegment {
   readonly damaged: boolean;
 }
 
-/** One table, or a part of one, packed as `PartitionIndex.dump` packs it. */
+/** The slots of one index table, packed by `PartitionIndex.dump`. */
 export interface CheckpointTable {
   /** The name of the key space; empty for the records that this node holds as a replica (see `KeySpace.name`). */
   readonly spaceName: string;
-  /** The partition, or 0 in a space with a single table. */
+  /** The partition number, or 0 if the key space has a single table. */
   readonly table: number;
   readonly words: Uint32Array;
 }
@@ -101,7 +98,7 @@ export interface TablePart {
   readonly table: number;
   readonly slotsInTable: number;
   readonly slotsHere: number;
-  /** A view into the section. */
+  /** The packed slots, as a view into the section's buffer. */
   readonly slots: Uint8Array;
 }
 
@@ -125,7 +122,7 @@ export const headField: Field<CheckpointHead> = {
   read: (reader) => {
     const head = headFields.read(reader);
     if (equalBytes(reader.bytes(4), byteOrderMark)) return head;
-    throw new StoreError('LOG_CORRUPT', 'it was written on a machine of another byte order');
+    throw new StoreError('LOG_CORRUPT', 'the checkpoint was written on a machine with another byte order');
   },
 };
 
@@ -134,7 +131,10 @@ export function partOverheadBytes(table: Pick<CheckpointTable, 'spaceName'>): nu
   return partHeaderBytes + table.spaceName.length;
 }
 
-/** Writes slots `start` to `end` of a table into `record`, which has exactly their length. Each slot has `width` words. */
+/**
+ * Encodes slots `start` to `end` of a table as one table part. `record` must have the exact size of that part. `width` is the number of
+ * 32-bit words per slot.
+ */
 export function writePart(
   record: Uint8Array,
   table: CheckpointTable,
@@ -200,7 +200,7 @@ export const segmentField: Field<CheckpointSegment> = {
   },
 };
 
-/** The numbers of records that must precede the tail. */
+/** The tail record. Its counts must match the slots, actors and segments that precede it in the file. */
 export interface TailCounts {
   readonly slots: number;
   readonly actors: number;

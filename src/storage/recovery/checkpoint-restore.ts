@@ -1,8 +1,8 @@
 /**
- * Loads a checkpoint into a new index, and measures the part of each segment that its slots need, so that recovery can check the
- * files.
+ * Loads a checkpoint into a new index. It also computes how far into each log segment the index slots point, so that recovery can detect
+ * truncated files.
  *
- * Any inconsistency rejects the checkpoint. The log has all data, and a checkpoint only saves time.
+ * Any inconsistency causes the checkpoint to be rejected. This is safe, because the log has all data and a checkpoint only saves time.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
@@ -19,11 +19,11 @@ import { parseSegmentName, type SegmentName } from '../log/segment-name.ts';
 /** The part of a segment to which the slots of a checkpoint point. */
 interface SlotExtent {
   liveBytes: number;
-  /** End of the last entry. */
+  /** End offset of the last entry that a slot points to. */
   end: number;
 }
 
-/** A segment that a checkpoint names. */
+/** A log segment that is listed in a checkpoint. */
 export interface NamedSegment extends CheckpointSegment {
   readonly name: SegmentName;
   readonly extent: SlotExtent;
@@ -39,8 +39,7 @@ export interface RestoredCheckpoint {
 }
 
 /**
- * Fills a new index with the tables, actors and branches of a checkpoint. Returns the reason if the checkpoint is
- * rejected.
+ * Fills a new index with the tables and name dictionaries of a checkpoint. If the checkpoint is rejected, returns the reason as a string.
  */
 export async function restoreCheckpoint(
   disk: Disk,
@@ -62,12 +61,12 @@ export async function restoreCheckpoint(
     }
     segments.push({ ...segment, name, extent: counts.take(segment.ordinal) });
   }
-  if (counts.size > 0) return `${checkpointPath(number)} has slots for segments that it does not name`;
+  if (counts.size > 0) return `${checkpointPath(number)} has index entries that refer to unlisted segments`;
   const { bytes, format, sequence, hasLost } = checkpoint;
   return { number, bytes, format, position: { ...checkpoint.position, sequence }, segments, hasLost };
 }
 
-/** Extents by segment ordinal. */
+/** Accumulates the `SlotExtent` of each segment, keyed by segment ordinal. */
 class SlotCounts {
   readonly #byOrdinal = new Map<number, SlotExtent>();
   actorMax = -1;
@@ -97,17 +96,20 @@ function restoreNames(index: LogIndex, checkpoint: Checkpoint, counts: SlotCount
   if (checkpoint.partitions !== partitions) {
     return `has ${checkpoint.partitions} partitions, but the store has ${partitions}`;
   }
-  if (!index.branches.restore(checkpoint.branches)) return 'has slots of branches that it does not name';
+  if (!index.branches.restore(checkpoint.branches))
+    return 'has index entries that refer to unlisted key prefixes';
   for (const name of checkpoint.actors) index.actors.add(name);
-  if (new Set(checkpoint.actors).size < checkpoint.actors.length) return 'names an actor twice';
-  return counts.actorMax < checkpoint.actors.length ? undefined : 'has slots of actors that it does not name';
+  if (new Set(checkpoint.actors).size < checkpoint.actors.length) return 'lists a writer id twice';
+  return counts.actorMax < checkpoint.actors.length
+    ? undefined
+    : 'has index entries that refer to unlisted writer ids';
 }
 
 function loadTable(index: LogIndex, loaded: CheckpointTable, counts: SlotCounts): void {
   const space = index.space(loaded.spaceName);
   const table = space.tables[loaded.table];
   if (table === undefined || table.count > 0) {
-    throw new StoreError('LOG_CORRUPT', `it has an unexpected table ${loaded.table}`);
+    throw new StoreError('LOG_CORRUPT', `the checkpoint has an unexpected table ${loaded.table}`);
   }
   table.loadSorted(loaded.words, loaded.words.length / slotWords);
   let bytes = 0;

@@ -1,9 +1,9 @@
 /**
- * Refuses a data directory that a later release has written, before anything in it changes. This release would mistake the
- * unknown formats for corruption, and remove them.
+ * Refuses to open a data directory that was written by a newer release. The check runs before any file is modified, because this release
+ * would mistake files in unknown formats for corrupt files and remove them.
  *
- * Every file with a format names it at its start, in all formats to come: binary files as
- * `u32 magic · u16 format`, text files as `{"format":…`.
+ * Every versioned file starts with its format number, and future formats must keep this rule. Binary files start with `u32 magic · u16
+ * format`, and text files with `{"format":…`.
  */
 
 import { readUint16 } from '../../core/bytes.ts';
@@ -18,7 +18,7 @@ import { knownPeersFormat, knownPeersPath } from '../node-files/known-peers.ts';
 import { nodeStateFormat, nodeStatePath } from '../node-files/node-state.ts';
 import { checkpointFormat, snapshotDirectory } from './checkpoint-file.ts';
 
-/** Name endings of each kind of file, by folder, with the newest format that this version reads. */
+/** For each kind of file: its folder, its name suffix, and the newest format that this version can read. */
 const kinds: readonly { readonly folder: string; readonly ending: string; readonly format: number }[] = [
   { folder: '', ending: nodeStatePath, format: nodeStateFormat },
   { folder: '', ending: knownPeersPath, format: knownPeersFormat },
@@ -29,7 +29,7 @@ const kinds: readonly { readonly folder: string; readonly ending: string; readon
   { folder: snapshotDirectory, ending: '.ckpt', format: checkpointFormat.format },
 ];
 
-/** Throws `FORMAT_UNSUPPORTED`, naming the file and its format, or a disk error. */
+/** Throws `FORMAT_UNSUPPORTED` if any file has a format that is too new. May also throw a disk error. */
 export async function refuseNewerFormats(disk: Disk): Promise<void> {
   for (const { folder, ending, format } of kinds) {
     for (const { name } of await disk.list(folder)) {
@@ -41,7 +41,10 @@ export async function refuseNewerFormats(disk: Disk): Promise<void> {
   }
 }
 
-/** The format at the start of a file; 0 if the file has none, because of a crash or corruption, or is unreadable. */
+/**
+ * Reads the format number at the start of a file. Returns 0 if the file is unreadable, or if a crash or corruption left it without a format
+ * number.
+ */
 async function formatOf(disk: Disk, path: string): Promise<number> {
   const file = await disk.open(path, 'read');
   try {
@@ -51,7 +54,7 @@ async function formatOf(disk: Disk, path: string): Promise<number> {
     // All magic numbers begin with MD.
     return text.startsWith('MD') ? readUint16(bytes, 4) : Number(/^\{"format":(\d+)/.exec(text)?.[1] ?? 0);
   } catch (error) {
-    // The log can do without some files. For the others, their reader reports the error.
+    // Recovery tolerates some unreadable files. For any other file, the code that loads it reports the error.
     if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
     return 0;
   } finally {
@@ -62,7 +65,7 @@ async function formatOf(disk: Disk, path: string): Promise<number> {
 function newerFormat(path: string, found: number, format: number): StoreError {
   return new StoreError(
     'FORMAT_UNSUPPORTED',
-    `${path} has format ${found}, and this version reads up to format ${format}: a newer version has ` +
-      'written there. Start that version; nothing was changed.',
+    `${path} has format ${found}, but this version reads only up to format ${format}. A newer version has ` +
+      'written to this data directory. Start that version instead; nothing was changed.',
   );
 }

@@ -32,12 +32,12 @@ export interface LogReplayOptions {
   readonly checksum: Checksum;
   readonly quarantine: Quarantine;
   readonly index: LogIndex;
-  /** The segments in log order; all are in the index's segment table. */
+  /** The segments in log order. All must already be in the index's segment table. */
   readonly opened: readonly OpenedSegment[];
   readonly from: AppliedPosition;
 }
 
-/** Returns the sequence at which the log ends. */
+/** Replays the log into the index, and returns the sequence number at the end of the log. */
 export async function replayLog(options: LogReplayOptions): Promise<number> {
   const { opened, from, quarantine, index, checksum } = options;
   let { sequence } = from;
@@ -59,7 +59,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       from: isResumed ? from : undefined,
       sequence,
       nextSequence: next?.hasHeader === true ? next.segment.sequence : undefined,
-      // An empty next file proves nothing about this one.
+      // Empty later files do not prove that this segment was completely written.
       isLast: opened.slice(position + 1).every((later) => later.size === 0),
     });
     if (!isResumed && !hasHeader && size > 0) await noteHeader(options, position);
@@ -70,7 +70,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
   return sequence;
 }
 
-/** Reports a corrupt header. In a last file without any batch, it is a torn write like a torn batch. */
+/** Reports a corrupt segment header. If the segment is the last one and has no batches, the damage is reported as a torn write. */
 async function noteHeader(options: LogReplayOptions, position: number): Promise<void> {
   const { opened, quarantine } = options;
   const file = opened[position];
@@ -91,16 +91,16 @@ interface SegmentReplayOptions {
   readonly index: LogIndex;
   readonly checksum: Checksum;
   readonly quarantine: Quarantine;
-  /** Start of the replay; undefined for the segment's start. */
+  /** The position at which replay starts; undefined to start at the beginning of the segment. */
   readonly from: { readonly offset: number; readonly sequence: number } | undefined;
-  /** Number of entries in the log before this segment. Older content of the file has lower sequences. */
+  /** Number of entries in the log before this segment. Stale data in a reused file has lower sequence numbers. */
   readonly sequence: number;
-  /** Sequence at the start of the next segment, if known. */
+  /** Sequence number at the start of the next segment, if known. */
   readonly nextSequence: number | undefined;
   readonly isLast: boolean;
 }
 
-/** A failed read may succeed at the next attempt. After this many attempts the data count as lost. */
+/** Maximum attempts per read, since read errors may be transient. If all attempts fail, the data is treated as lost. */
 const readAttempts = 4;
 
 /** Reads a segment to its end, and sets the segment's `end` and `batchMark`. */
@@ -113,7 +113,7 @@ async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScan
     } catch (error) {
       if (errorCodeOf(error) !== 'DISK_READ_FAILED') throw error;
       if (attempt === readAttempts) return giveUp(options, error);
-      // The next attempt counts everything again, and repeats entries that were already merged.
+      // Restore the counters, because the next attempt replays and counts the same entries again.
       segment.batchMark = batchMark;
       segment.dropBytes = dropBytes;
       segment.collectedBytes = collectedBytes;
@@ -121,7 +121,7 @@ async function replaySegment(options: SegmentReplayOptions): Promise<SegmentScan
   }
 }
 
-/** Abandons an unreadable file, so that the node still starts with the others. */
+/** Skips an unreadable segment and reports its data as lost, so that the node can still start with the remaining segments. */
 function giveUp(
   { segment, size, quarantine, nextSequence }: SegmentReplayOptions,
   error: unknown,
@@ -161,7 +161,7 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
         bytes: damage.bytes,
         reason: damage.reason,
       };
-      // These are preallocated zeros, or the remains of an unacknowledged write after a power cut.
+      // A torn tail of only zeros is not worth quarantining. It is preallocated space, or an unacknowledged write lost in a power cut.
       const isWorthless = damage.isTornTail && (await isAllZeros(segment.file, damage.offset, damage.bytes));
       if (!isWorthless) await quarantine.keep(range);
     },
@@ -169,7 +169,7 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
   segment.end = result.end;
   segment.batchMark = result.batchMark;
   if (isCompacted && !result.endsEmpty) {
-    const reason = 'the file that a compaction wrote is truncated';
+    const reason = 'the compacted segment is truncated';
     quarantine.note({ file: segment.path, offset: result.end, bytes: 0, reason });
     return { ...result, hasLost: true, isDamaged: true };
   }
@@ -190,7 +190,7 @@ function replayEntry(
     const record = decodeRecord(payload);
     segment.note(recordKind, space, entry.length);
     index.applyRecord(space, record, place);
-    // The next version of the key often follows soon, except for pages, which have one version.
+    // Cache the key, since its next version often follows soon. B+tree pages are skipped, because each has only one version.
     if (!space.isTree && !index.cuts.isGone(record)) index.rememberKey(space, record);
     return;
   }
@@ -198,8 +198,8 @@ function replayEntry(
   if (drop === undefined) {
     throw new StoreError(
       'FORMAT_UNSUPPORTED',
-      `the entry of kind ${entry.kind} at offset ${offset} of ${segment.path} is not one that this version ` +
-        'knows; start the newer version that wrote it',
+      `the log entry at offset ${offset} of ${segment.path} has kind ${entry.kind}, which this version does not ` +
+        'support; start the newer version that wrote it',
     );
   }
   segment.note(dropKind, space, entry.length);
@@ -210,15 +210,13 @@ export interface OpenedSegment {
   readonly segment: Segment;
   /** Length of the file. */
   readonly size: number;
-  /** Whether its header is intact. */
+  /** Whether the segment header is intact. */
   readonly hasHeader: boolean;
-  /** Its description in the checkpoint, if there is one. */
+  /** The checkpoint's record for this segment; undefined if no checkpoint lists it. */
   readonly named: NamedSegment | undefined;
 }
 
-/**
- * Opens the file and reads its header. The segment counts as sealed until recovery decides to append to it.
- */
+/** Opens a segment file and reads its header. The segment is marked as sealed until recovery decides to append to it. */
 export async function openSegment(
   disk: Disk,
   name: SegmentName,
@@ -255,7 +253,7 @@ export async function openSegment(
   return { segment, size, hasHeader: own !== undefined, named };
 }
 
-/** Undefined if the header is corrupt, or the disk refuses the read. */
+/** Reads a segment header. Returns undefined if it is corrupt or unreadable. */
 async function readHeader(
   file: DiskFile,
   size: number,

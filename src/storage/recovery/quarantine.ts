@@ -1,10 +1,10 @@
 /**
- * Lists corrupt byte ranges of the log for the operator. It copies them to the folder `quarantine` before they are truncated or
- * rewritten, so that a wrong decision can't destroy acknowledged data.
+ * Records corrupt byte ranges of the log for the operator. The ranges are copied to the `quarantine` folder before they are truncated or
+ * rewritten, so that a wrong decision during recovery can't destroy acknowledged data.
  *
- * Corruption other than a torn tail means that acknowledged data may be missing. The file `quarantine/evidence-lost` remembers this
- * across restarts, because the next start may load a checkpoint and never see the corruption again. The file holds the cause, one word
- * of `DoubtCause`. Any other content means `damaged`, like the empty file of an earlier release.
+ * Corruption other than a torn tail means that acknowledged data may be missing. The marker file `quarantine/evidence-lost` preserves this
+ * fact across restarts, because the next startup may load a checkpoint and never see the corruption again. The marker contains the cause,
+ * as a `DoubtCause` string. Any other content is read as `damaged`; earlier releases wrote an empty marker.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
@@ -28,7 +28,7 @@ export class Quarantine {
   #doubt: false | DoubtCause = false;
   /** Whether the marker file is on the disk. */
   #isMarked = false;
-  /** Writes that are postponed until recovery can no longer refuse to start. */
+  /** Disk writes that are deferred until recovery has decided that the node can start. */
   #putOff: (() => Promise<void>)[] | undefined;
 
   constructor(options: { readonly disk: Disk; readonly observer: Observer }) {
@@ -46,7 +46,7 @@ export class Quarantine {
     return this.#doubt;
   }
 
-  /** Whether data were lost. A new disk never had any. */
+  /** Whether data may have been lost. False for a new disk, which never held any data. */
   get hasLost(): boolean {
     return this.#doubt !== false && this.#doubt !== 'fresh';
   }
@@ -58,19 +58,22 @@ export class Quarantine {
     if (this.#isMarked) this.#doubt = await this.#readMarker();
   }
 
-  /** Postpones writing the marker file and the copies until `write`, since a refused start must leave the disk unchanged. */
+  /**
+   * Defers writing the marker file and the quarantine copies until `write` is called. If the node refuses to start, the disk must be
+   * unchanged.
+   */
   putOffWrites(): void {
     this.#putOff = [];
   }
 
-  /** Makes the postponed writes. Never rejects. */
+  /** Performs the deferred writes. Never rejects. */
   async write(): Promise<void> {
     const writes = this.#putOff ?? [];
     this.#putOff = undefined;
     for (const write of writes) await write();
   }
 
-  /** Like `stopVouching`, but never rejects: a start succeeds even if the marker file can't be written. */
+  /** Like `stopVouching`, but never rejects, so that startup succeeds even if the marker file can't be written. */
   async noteDoubt(cause: DoubtCause): Promise<void> {
     if (this.#isKnown(cause)) return;
     this.#doubt = cause;
@@ -79,7 +82,7 @@ export class Quarantine {
     else this.#putOff.push(() => this.#tryToMark(cause));
   }
 
-  /** Notes durably why acknowledged data may be missing; see `Store.stopVouching`. */
+  /** Durably records why acknowledged data may be missing; see `Store.stopVouching`. */
   async stopVouching(cause: DoubtCause): Promise<void> {
     if (!this.#isKnown(cause)) {
       this.#doubt = cause;
@@ -115,7 +118,9 @@ export class Quarantine {
     this.#isMarked = true;
   }
 
-  /** Removes the marker after a comparison with the other replicas: this store's "not found" is authoritative again. */
+  /**
+   * Removes the marker file once the store has been compared with the other replicas. Its "not found" replies are then authoritative again.
+   */
   async vouchAgain(): Promise<void> {
     await this.#disk.remove(markerPath);
     try {
@@ -128,7 +133,7 @@ export class Quarantine {
     this.#doubt = false;
   }
 
-  /** Lists a range and logs it, once. */
+  /** Adds a range to the list and logs it, unless it is already listed. */
   note(range: QuarantinedRange): void {
     if (this.#ranges.some((known) => known.file === range.file && known.offset === range.offset)) return;
     this.#ranges.push(range);
@@ -142,7 +147,9 @@ export class Quarantine {
     );
   }
 
-  /** Lists a range and copies its bytes aside. Never rejects: a start succeeds even if the copy fails. */
+  /**
+   * Adds a range to the list and copies its bytes to the quarantine folder. Never rejects, so that startup succeeds even if the copy fails.
+   */
   async keep(range: QuarantinedRange, file?: DiskFile): Promise<void> {
     this.note(range);
     if (range.bytes === 0) return;
@@ -150,7 +157,7 @@ export class Quarantine {
     else this.#putOff.push(() => this.#tryToCopy(range));
   }
 
-  /** Without `file`, the file is opened by its name. */
+  /** Copies a range to the quarantine folder, and logs any failure. Opens `range.file` if no open `file` is passed. */
   async #tryToCopy(range: QuarantinedRange, file?: DiskFile): Promise<void> {
     try {
       if (file !== undefined) return await this.#copy(file, range);

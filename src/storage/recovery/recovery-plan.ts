@@ -1,21 +1,23 @@
 /**
- * Decides which files in the folder belong to the log. Pure.
+ * Decides which segment files on disk belong to the log. Performs no I/O.
  *
- * The output of a compaction stays beside its input files until a checkpoint lists it, so a crash may leave both. With a
- * checkpoint, the log is exactly the files that it lists and the files written after them. An unlisted output is deleted, and the
- * compaction done again. Without a checkpoint the higher generation of a range wins, because an output is complete before it gets
- * its name.
+ * The input files of a compaction are kept until a checkpoint lists its output, so a crash may leave both on disk.
+ *
+ * - If there is a checkpoint, the log consists of the files that it lists and the files written after them. An unlisted compaction output
+ *   is deleted, and the compaction is repeated later.
+ * - If there is no checkpoint and two files cover the same segment ids, the file with the higher generation (the output) wins. This is safe
+ *   because an output is renamed into place only when it is complete.
  */
 
 import type { SegmentName } from '../log/segment-name.ts';
 
 export interface RecoveryPlan {
-  /** In log order. */
+  /** The segments that make up the log, in log order. */
   readonly keep: readonly SegmentName[];
   readonly remove: readonly SegmentName[];
 }
 
-/** The plan without a checkpoint. */
+/** Chooses the files to keep and to remove when there is no usable checkpoint. */
 export function planWithoutCheckpoint(found: readonly SegmentName[]): RecoveryPlan {
   const keep: SegmentName[] = [];
   const remove: SegmentName[] = [];
@@ -29,7 +31,10 @@ export function planWithoutCheckpoint(found: readonly SegmentName[]): RecoveryPl
   return { keep: inLogOrder(keep), remove };
 }
 
-/** The plan with a checkpoint; undefined if one of its files is missing. */
+/**
+ * Chooses the files to keep and to remove, given the segments that a checkpoint lists (`named`). Returns undefined if a listed segment is
+ * missing.
+ */
 export function planWithCheckpoint(
   found: readonly SegmentName[],
   named: readonly SegmentName[],

@@ -1,12 +1,15 @@
 /**
- * Recovers the log after a stop or a crash: it decides which files count, which bytes are valid, and where the next batch goes.
+ * Recovers the log after a shutdown or a crash. It decides which files belong to the log, which bytes are valid, and where the next batch
+ * is appended.
  *
  * A "sequence" is a log sequence number: the count of entries appended before a given point.
  *
- * A store can always start on a corrupt log. All acknowledged records before a corrupt batch stay, and corrupt bytes are listed and
- * quarantined. Only a log of a later release makes recovery refuse to start, so the disk stays unchanged until the whole log has
- * been read. Recovery finishes with an fsync, because the data may have been in the page cache only, and a power cut could then
- * undo data that a client has already read.
+ * Corruption never prevents the store from starting. All acknowledged records before a corrupt batch are kept, and corrupt bytes are
+ * reported and quarantined. Recovery refuses to start only if a newer release wrote the log. The disk must be unchanged in that case, so
+ * nothing is written until the whole log has been read.
+ *
+ * Recovery finishes with an fsync, because the recovered data may exist only in the page cache. A power cut could otherwise lose data that
+ * a client has already read.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -40,7 +43,7 @@ export interface RecoveryOptions {
 export interface RecoveredLog {
   readonly index: LogIndex;
   readonly reader: EntryReader;
-  /** The last segment, if it can take more batches. */
+  /** The last segment, if more batches can be appended to it. */
   readonly active: Segment | undefined;
   readonly lastId: number;
   /** End of the log. */
@@ -67,7 +70,7 @@ interface Attempt {
 class Recovery {
   readonly #options: RecoveryOptions;
   #checkpointNumber = 0;
-  /** Files of unfinished work. */
+  /** Temporary and obsolete files, which are deleted at the end of recovery. */
   readonly #leftovers: string[] = [];
   readonly #rejectedCheckpoints: string[] = [];
   /** Number of entries in the log at its newest readable checkpoint. */
@@ -93,7 +96,7 @@ class Recovery {
       const recovered = await this.#fromCheckpoint(number, found);
       if (typeof recovered !== 'string') return recovered;
       const path = checkpointPath(number);
-      const message = `checkpoint ${number} is set aside and the index rebuilt: ${recovered}`;
+      const message = `rejected checkpoint ${number}; rebuilding the index from an older checkpoint or the log: ${recovered}`;
       observer.log('warn', 'checkpoint.rejected', message, { file: path, reason: recovered });
       this.#rejectedCheckpoints.push(path);
     }
@@ -105,12 +108,12 @@ class Recovery {
     const opened = await this.#open(plan, undefined);
     const attempt = { ...this.#newIndex(), plan, opened, checkpoint: undefined };
     const sequence = await this.#replay(attempt);
-    // If the whole last segment is missing, only the checkpoint reveals it.
+    // If the whole last segment is missing, the only sign is that the log ends before a checkpoint's position.
     if (sequence < this.#sequenceMin) await this.#options.quarantine.noteDoubt('damaged');
     return await this.#finish(attempt, sequence);
   }
 
-  /** Recovers with a checkpoint, or returns the reason why it can't. */
+  /** Recovers from the given checkpoint. If the checkpoint is unusable, returns the reason as a string. */
   async #fromCheckpoint(number: number, found: readonly SegmentName[]): Promise<RecoveredLog | string> {
     const { disk, checksum, quarantine } = this.#options;
     const { index, reader } = this.#newIndex();
@@ -119,10 +122,10 @@ class Recovery {
     this.#sequenceMin = Math.max(this.#sequenceMin, checkpoint.position.sequence);
     const names = checkpoint.segments.map((segment) => segment.name);
     const plan = planWithCheckpoint(found, names);
-    if (plan === undefined) return 'a segment that it lists is missing';
+    if (plan === undefined) return 'a segment listed in the checkpoint is missing';
     const { segmentId } = checkpoint.position;
     const isHidden = plan.keep.some((name) => name.lastId < segmentId && !names.includes(name));
-    if (isHidden) return 'a segment that it does not list precedes its position';
+    if (isHidden) return "a segment before the checkpoint's log position is not listed in the checkpoint";
     const opened = await this.#open(plan, checkpoint);
     const attempt = { index, reader, plan, opened, checkpoint };
     let cut = opened.find((file) => file.size < requiredBytes(file, checkpoint));
@@ -132,7 +135,7 @@ class Recovery {
       if (cut === undefined) return await this.#finish(attempt, sequence);
     }
     for (const { segment } of opened) await segment.file.close();
-    // A checkpoint is published after an fsync of the log, so the missing part had been durable.
+    // A checkpoint is published only after an fsync of the log, so the missing bytes were once durable.
     await quarantine.noteDoubt('damaged');
     return `the end of ${cut.segment.path} is missing`;
   }
@@ -150,7 +153,7 @@ class Recovery {
     };
   }
 
-  /** Lists the segments in the log's folder, and the leftovers of unfinished work. */
+  /** Lists the segments in the log folder, and adds temporary and obsolete files to `#leftovers`. */
   async #findSegments(): Promise<SegmentName[]> {
     const { disk } = this.#options;
     const names: SegmentName[] = [];
@@ -183,26 +186,24 @@ class Recovery {
     const opened: OpenedSegment[] = [];
     for (const name of plan.keep) {
       const known = named.get(segmentPath(name));
-      // Segments that no checkpoint lists are fsynced before they are used, and some systems fsync only writable files.
+      // Segments that the checkpoint does not list must be fsynced before use, and some systems can fsync only writable files.
       const mode = known === undefined || name === plan.keep.at(-1) ? 'readwrite' : 'read';
       opened.push(await openSegment(disk, name, { checksum, mode, named: known }));
     }
     return opened;
   }
 
-  /**
-   * Adds the segments to the index and replays the entries that it lacks; returns the sequence at the end.
-   */
+  /** Adds the segments to the index and replays the entries that the index lacks. Returns the sequence at the end of the log. */
   async #replay({ index, opened, checkpoint }: Attempt): Promise<number> {
-    // Slots of a checkpoint name segments by ordinal, so these segments come first. The others get free
-    // ordinals.
+    // The checkpoint's index slots refer to segments by ordinal, so listed segments are added first, under their old ordinals. Unlisted
+    // segments then get unused ordinals.
     for (const { segment, named } of opened)
       if (named !== undefined) index.segments.add(segment, named.ordinal);
     for (const { segment, named } of opened) if (named === undefined) index.segments.add(segment);
     return await replayLog({ ...this.#options, index, opened, from: checkpoint?.position ?? startOfLog });
   }
 
-  /** Truncates and deletes files, after all of them have been read. */
+  /** Applies the changes to the disk, such as truncating and deleting files. Runs only after the whole log has been read. */
   async #finish(attempt: Attempt, sequence: number): Promise<RecoveredLog> {
     const { disk, quarantine } = this.#options;
     await disk.makeDirectory(logDirectory);
@@ -210,7 +211,8 @@ class Recovery {
     await disk.syncDirectory('');
     await quarantine.write();
     for (const path of [...this.#leftovers, ...this.#rejectedCheckpoints]) await disk.remove(path);
-    // The removal must be durable before the log is truncated and grows again: a rejected checkpoint could then seem to fit.
+    // The removals must be durable before the log is truncated and grows again. Otherwise a rejected checkpoint could reappear and seem
+    // valid.
     await disk.syncDirectory(snapshotDirectory);
     const { index, reader, plan, opened, checkpoint } = attempt;
     const last = opened.at(-1);
@@ -227,7 +229,8 @@ class Recovery {
       index,
       reader,
       active,
-      // A checkpoint may end with a segment that was abandoned later. A new segment with a lower id would never be replayed.
+      // The checkpoint's position may be in an empty segment that was deleted later. New segments must get higher ids, or they would never
+      // be replayed.
       lastId: Math.max(last?.segment.lastId ?? 0, checkpoint?.position.segmentId ?? 0),
       position: {
         segmentId: last?.segment.firstId ?? 0,
@@ -239,7 +242,7 @@ class Recovery {
     };
   }
 
-  /** Truncates the last segment to its last good batch and makes it durable. Returns it if it can take more batches. */
+  /** Truncates the last segment after its last valid batch, and fsyncs it. Returns the segment if more batches can be appended to it. */
   async #finishLast(
     last: OpenedSegment,
     segments: SegmentTable,
@@ -248,14 +251,14 @@ class Recovery {
     const { disk, observer } = this.#options;
     const { segment, size } = last;
     if (segment.end <= segmentHeaderBytes && segment.liveBytes === 0) {
-      // The segment has no batch, so it is abandoned, and the next batch starts a new one.
+      // The segment has no batches, so delete it. The next batch starts a new segment.
       segments.remove(segment);
       await segment.file.close();
       await disk.remove(segment.path);
       return undefined;
     }
-    // The position of a checkpoint may be in a later segment that was abandoned. The last segment then counts as finished, and a
-    // replay would miss further batches in it.
+    // The checkpoint's position may be in a later, empty segment that was deleted. This segment must then be sealed, because replay starts
+    // after it and would miss any new batches.
     const isBehindCheckpoint = segment.firstId < position.segmentId;
     let isFit = !segment.damaged && segment.generation === firstGeneration && !isBehindCheckpoint;
     if (segment.end < size) {
@@ -266,7 +269,7 @@ class Recovery {
         observer.log(
           'warn',
           'log.truncate-failed',
-          `the torn tail of ${segment.path} could not be truncated; a new segment is started`,
+          `the torn tail of ${segment.path} could not be truncated; new writes will go to a new segment`,
           { file: segment.path, offset: segment.end, error: errorMessageOf(error) },
         );
       }
@@ -280,7 +283,7 @@ class Recovery {
   }
 }
 
-/** Bytes of the log that recovery replayed. */
+/** The number of log bytes that recovery replayed. */
 export function replayedBytes(recovered: RecoveredLog): number {
   const { position } = recovered;
   const from = recovered.checkpoint?.position ?? startOfLog;
@@ -299,12 +302,11 @@ function requiredBytes({ segment, named }: OpenedSegment, checkpoint: RestoredCh
 }
 
 /**
- * Rewrites the end of the log from `durableEnd` on with the same bytes, so that the next fsync makes it
- * durable.
+ * Rewrites the log from `durableEnd` to its end with the same bytes, so that the next fsync makes them durable.
  *
- * After a failed fsync, the page cache still has bytes that never reached the disk, in clean pages that no later fsync writes
- * (Rebello et al. 2020). A restarted process reads them, and a power cut takes them back. Writing the same bytes to the same
- * place is harmless, even if it is interrupted. Unreadable bytes are not in the cache, and are skipped.
+ * After a failed fsync, the page cache still holds bytes that never reached the disk. Their pages are marked clean, so no later fsync
+ * writes them (Rebello et al. 2020). A restarted process can read these bytes, but a power cut would lose them. Rewriting the same bytes in
+ * place is harmless, even if it is interrupted. Unreadable bytes cannot be in the cache, so they are skipped.
  */
 async function rewriteTail(segment: Segment, durableEnd: number): Promise<void> {
   const { file, end } = segment;

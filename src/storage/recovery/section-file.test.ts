@@ -133,7 +133,7 @@ test('a section past the limit is rejected before it is read, whatever its check
   const disk = new SimDisk();
   disk.writeNow(path, file);
   const read = await readAll(disk);
-  assert.match(rejectionOf(read), /262145 bytes at 8, which is too long/);
+  assert.match(rejectionOf(read), /262145 bytes at offset 8, which exceeds the size limit/);
   assert.deepEqual(read.sections, []);
 });
 
@@ -145,7 +145,10 @@ test('a length of four gigabytes allocates nothing', async () => {
   const file = disk.readNow(path) ?? new Uint8Array(0);
   writeUint32(file, 12, 0xffff_ffff);
   disk.writeNow(path, file);
-  assert.match(rejectionOf(await readAll(disk)), /4294967295 bytes at 8, which is too long/);
+  assert.match(
+    rejectionOf(await readAll(disk)),
+    /4294967295 bytes at offset 8, which exceeds the size limit/,
+  );
 });
 
 test('a large file is fsynced incrementally as it is written', async () => {

@@ -1,19 +1,19 @@
 /**
  * The container format of checkpoints: a file of checksummed sections, written once and read as a whole.
  *
- *   file     0  u32  magic number of the kind of file
+ *   file     0  u32  magic number, which identifies the file type
  *            4  u16  format
  *            6  u16  zero
  *            8       sections
  *   section  0  u32  kind; 0 ends the file
  *            4  u32  payload bytes, at most storageLimits.sectionBytesMax
- *            8  u32  CRC-32 of the whole file up to here, these four bytes left out, and the payload
- *           12       payload: records that state their own length
+ *            8  u32  CRC-32 of the file up to the end of this section, excluding the CRC fields
+ *           12       payload: self-delimiting records
  *
- * Big-endian. Each checksum continues the previous checksum. So a section that was changed, moved, lost or duplicated is noticed by
- * the next section at the latest, and the last section proves that the file is complete. A length from the file is checked against
- * the limit before anything is allocated for it. Reading a corrupt file returns a reason instead of throwing, since its readers can
- * do without it.
+ * Big-endian. Each checksum continues the previous checksum. So a section that was changed, moved, lost or duplicated is detected by the
+ * next section at the latest, and the last section proves that the file is complete. A length from the file is checked against the limit
+ * before anything is allocated for it. Reading a corrupt file returns a reason instead of throwing, since callers can recover without the
+ * file.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
@@ -34,15 +34,15 @@ export interface SectionFormat {
   readonly format: number;
 }
 
-/** Gathers records into sections and writes them out. Calling `drain` often bounds its memory. */
+/** Packs records into sections and writes them to a file. Call `drain` often to limit memory use. */
 export class SectionWriter {
   readonly #file: Pick<DiskFile, 'write' | 'sync'>;
   readonly #checksum: Checksum;
   #running: number;
-  /** Complete sections, and the file header, that are not written yet. */
+  /** Chunks waiting to be written: the file header and completed sections. */
   #pending: Uint8Array[];
   #position = 0;
-  /** End of the durable part. */
+  /** File offset up to which the content has been fsynced. */
   #syncedEnd = 0;
   /** The section being filled; `#used` is 0 when there is none. */
   #section = newSection();
@@ -69,11 +69,9 @@ export class SectionWriter {
     return storageLimits.sectionBytesMax - (isUnderWay ? this.#used - sectionHeaderBytes : 0);
   }
 
-  /**
-   * Reserves zeroed space for one record, to be filled before the next call. A section never splits a record.
-   */
+  /** Reserves zeroed space for one record. The caller must fill it before the next call. A record never spans two sections. */
   reserve(kind: number, bytes: number): Uint8Array {
-    assert(bytes <= storageLimits.sectionBytesMax, 'a record fits one section');
+    assert(bytes <= storageLimits.sectionBytesMax, 'a record must fit into one section');
     if (this.#used === 0 || kind !== this.#kind || bytes > this.roomFor(kind)) {
       this.#complete();
       this.#kind = kind;
@@ -89,7 +87,7 @@ export class SectionWriter {
     this.reserve(kind, record.length).set(record);
   }
 
-  /** Writes the complete sections, and fsyncs after every few. The log's fsyncs wait for these fsyncs, so each must be short. */
+  /** Writes the completed sections, and fsyncs every few sections. Each fsync must be short, because it delays the fsyncs of the log. */
   async drain(): Promise<void> {
     const chunks = this.#pending;
     if (chunks.length === 0) return;
@@ -97,7 +95,7 @@ export class SectionWriter {
     await this.#file.write(chunks, this.#position);
     for (const chunk of chunks) {
       this.#position += chunk.length;
-      // The chunk is at the start of a buffer of its own.
+      // No other chunk shares this buffer, so all of it can be freed.
       giveBack(new Uint8Array(chunk.buffer));
     }
     if (this.#position - this.#syncedEnd < storageLimits.maintenanceSyncBytes) return;
@@ -105,7 +103,7 @@ export class SectionWriter {
     await this.#file.sync();
   }
 
-  /** Ends the file and resolves to its length; the caller makes it durable. */
+  /** Writes the final section and resolves to the file's length. The caller must fsync the file. */
   async finish(): Promise<number> {
     this.#complete();
     this.#kind = endKind;
@@ -116,7 +114,7 @@ export class SectionWriter {
     return this.#position;
   }
 
-  /** Ends the current section, if there is one. */
+  /** Seals the current section, if there is one. */
   #complete(): void {
     if (this.#used > 0) this.#seal();
   }
@@ -131,7 +129,7 @@ export class SectionWriter {
       this.#pending.push(section);
       this.#section = newSection();
     } else {
-      // Short sections are copied, since each of them would keep a large buffer.
+      // Copy a short section, so that it does not hold on to a large buffer.
       this.#pending.push(section.slice());
       section.fill(0);
     }
@@ -143,7 +141,7 @@ function newSection(): Uint8Array {
   return new Uint8Array(sectionHeaderBytes + storageLimits.sectionBytesMax);
 }
 
-/** The result of reading a file; `reason` names the file. */
+/** The result of reading a file. `reason` includes the file's path. */
 export type SectionsRead =
   | { readonly kind: 'read'; readonly bytes: number }
   | { readonly kind: 'rejected'; readonly reason: string };
@@ -151,11 +149,11 @@ export type SectionsRead =
 export interface SectionReading {
   readonly checksum: Checksum;
   readonly format: SectionFormat;
-  /** The oldest format that is read too; none by default. */
+  /** The oldest format to accept. By default, only the current format is accepted. */
   readonly formatMin?: number;
   /**
-   * Takes one section. `payload` is the reader's buffer, valid until this returns or resolves. `bytesLeft` is
-   * the length of the rest of the file, a bound for lengths that reach past the section.
+   * Called for each section. `payload` is a view into the read buffer, valid only until the call returns or resolves. `bytesLeft` is the
+   * number of file bytes after this section. Use it to validate the length of data that spans several sections.
    */
   readonly visit: (
     kind: number,
@@ -166,8 +164,8 @@ export interface SectionReading {
 }
 
 /**
- * Reads a whole file, section by section. Returns a reason if the file is unreadable or corrupt, or if `visit` throws a
- * `StoreError`. The sections visited before that are correct but incomplete.
+ * Reads a whole file, section by section. Returns a reason if the file is unreadable or corrupt, or if `visit` throws a `StoreError`. In
+ * that case, the sections already visited are valid, but others may be missing.
  */
 export async function readSections(disk: Disk, path: string, options: SectionReading): Promise<SectionsRead> {
   try {
@@ -188,7 +186,7 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
   const size = await file.size();
   const window = new FileWindow(file, size, 2 * (sectionHeaderBytes + storageLimits.sectionBytesMax));
   let offset = 0;
-  /** The next bytes; undefined if the file ends earlier. */
+  /** Reads `length` bytes at `offset`. Returns undefined if the file is too short. */
   const next = async (length: number): Promise<Uint8Array | undefined> => {
     if (offset + length > size) return undefined;
     await window.load(offset, length);
@@ -196,7 +194,7 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
     return window.bytes.subarray(start, start + length);
   };
   const header = await next(fileHeaderBytes);
-  if (header === undefined) return rejected(`${file.path} ends at ${size}, within its header`);
+  if (header === undefined) return rejected(`${file.path} is truncated at offset ${size}, within its header`);
   const found = readUint16(header, 4);
   const isKnown = found >= formatMin && found <= format.format && readUint16(header, 6) === 0;
   if (readUint32(header, 0) !== format.magic || !isKnown) {
@@ -206,23 +204,27 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
   offset = fileHeaderBytes;
   for (;;) {
     const head = await next(sectionHeaderBytes);
-    if (head === undefined) return rejected(`${file.path} ends at ${size}, before its last section`);
+    if (head === undefined)
+      return rejected(`${file.path} is truncated at offset ${size}, before its last section`);
     const payloadBytes = readUint32(head, 4);
     if (payloadBytes > storageLimits.sectionBytesMax) {
-      return rejected(`${file.path} has a section of ${payloadBytes} bytes at ${offset}, which is too long`);
+      return rejected(
+        `${file.path} has a section of ${payloadBytes} bytes at offset ${offset}, which exceeds the size limit`,
+      );
     }
     const section = await next(sectionHeaderBytes + payloadBytes);
     if (section === undefined)
-      return rejected(`${file.path} ends at ${size}, within the section at ${offset}`);
+      return rejected(`${file.path} is truncated at offset ${size}, within the section at offset ${offset}`);
     running = continueChecksum(checksum, running, section);
     if (readUint32(section, 8) !== running)
-      return rejected(`${file.path} has a corrupt section at ${offset}`);
+      return rejected(`${file.path} has a corrupt section at offset ${offset}`);
     offset += section.length;
     const kind = readUint32(section, 0);
     if (kind === endKind) break;
     await visit(kind, section.subarray(sectionHeaderBytes), size - offset, found);
   }
-  if (offset !== size) return rejected(`${file.path} continues after its end at ${offset}`);
+  if (offset !== size)
+    return rejected(`${file.path} has trailing bytes after its last section, at offset ${offset}`);
   return { kind: 'read', bytes: size };
 }
 

@@ -1,10 +1,9 @@
 /**
- * Copies the store to a new folder, mostly by hard links: a finished file never changes, so a second name
- * serves as a copy.
+ * Backs up the store to a new folder, mostly with hard links. Sealed files never change, so a link is as good as a copy.
  *
- * The last segment is really copied, because both the original and the backup may still be appended to. With `beforeEnd`, several stores
- * can end their copies at the same moment. A backup has no `node-state.json`, so a node that starts on it gets a new actor id, and can't
- * reuse a version id.
+ * The last segment is copied byte for byte, because both the original and the backup may still be appended to. The `beforeEnd` hook lets
+ * several stores capture the same point in time. A backup has no `node-state.json`, so a node that starts from it gets a new writer (actor)
+ * id and can't reuse a version id.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -24,9 +23,9 @@ import { floorFileName, type StabilityFloors } from '../floors/stability-floors.
 
 export interface BackupOptions {
   readonly disk: Disk;
-  /** A folder that doesn't exist yet. */
+  /** The destination folder, which must be absent or empty. */
   readonly path: string;
-  /** All segments in log order, including those of the checkpoint. */
+  /** Returns all segments in log order, including the segments that the checkpoint lists. */
   readonly segments: () => readonly Segment[];
   readonly beforeEnd: Parameters<Store['backup']>[1];
   readonly checkpointNumber: number;
@@ -35,7 +34,7 @@ export interface BackupOptions {
   readonly checksum: Checksum;
 }
 
-/** Makes the copy; durable when it resolves. All segments and checkpoints must stay until then. */
+/** Writes the backup, which is durable once the call resolves. No segment or checkpoint may be deleted until then. */
 export async function copyStore(options: BackupOptions): Promise<void> {
   const { disk, path, segments, checkpointNumber, checksum, beforeEnd } = options;
   await checkTarget(disk, path);
@@ -85,10 +84,10 @@ async function checkTarget(disk: Disk, path: string): Promise<void> {
   const top = path.split('/')[0] ?? '';
   const own = [logDirectory, snapshotDirectory, quarantineDirectory, floorFileName, cacheFile.path];
   if (path === '' || own.includes(top)) {
-    throw badRequest(`a backup cannot go to ${path}: the store keeps its own files there`);
+    throw badRequest(`cannot write a backup to ${path}: the store keeps its own files there`);
   }
   if ((await disk.list(path)).length > 0) {
-    throw badRequest(`${path} is not empty: name a new folder for the backup`);
+    throw badRequest(`${path} is not empty: choose a new folder for the backup`);
   }
 }
 
@@ -105,7 +104,10 @@ async function copyFile(
       const piece = buffer.subarray(0, Math.min(buffer.length, end - done));
       const read = await segment.file.read(piece, done);
       if (read < piece.length) {
-        throw new StoreError('DISK_READ_FAILED', `${segment.path} ends at ${done + read}, before ${end}`);
+        throw new StoreError(
+          'DISK_READ_FAILED',
+          `${segment.path} is truncated: expected ${end} bytes, found ${done + read}`,
+        );
       }
       await copy.write([piece], done);
       done += read;

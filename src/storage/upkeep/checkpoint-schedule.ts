@@ -1,34 +1,39 @@
 /**
- * Decides when to write a checkpoint. Pure.
+ * Decides when to write a checkpoint. Performs no I/O.
  *
- * A checkpoint is a copy of the whole index, so its cost grows with the number of keys. It is therefore written only once the log
- * has grown by more than its size. The price is that a start after a crash replays that much log.
+ * A checkpoint is a copy of the whole index, so its cost grows with the number of keys. It is therefore written only once the log has grown
+ * by more than the size of a checkpoint. The trade-off is that startup after a crash may replay that much log.
  *
- * Files that compaction has replaced are deleted only after a checkpoint. They trigger an early checkpoint if they take much more
- * space than the checkpoint does, as after a mass delete, which hardly lengthens the log.
+ * Files that compaction has replaced are deleted only after a checkpoint. So a checkpoint is written early if these files take much more
+ * space than the checkpoint would. This happens after a mass delete, which adds little to the log.
  */
 
-/** All in bytes. */
+/** The sizes, in bytes, that determine whether a checkpoint is due. */
 export interface CheckpointFacts {
   /** Estimated size of a checkpoint. */
   readonly indexBytes: number;
   /** Growth of the log since the last checkpoint. */
   readonly appendedBytes: number;
-  /** The files that compaction has replaced since then, and the files that it has written. */
+  /** Size of the files that compaction has replaced since the last checkpoint. `writtenBytes` is the size of its output files. */
   readonly replacedBytes: number;
   readonly writtenBytes: number;
 }
 
-/** Bytes of log growth per checkpoint byte. The margin is for keys that arrive while the checkpoint is written. */
+/**
+ * A checkpoint is due when the log has grown by this multiple of the checkpoint size. The margin above 1 allows for keys added while the
+ * checkpoint is written.
+ */
 const appendedFactor = 1.1;
-/** Net space that a checkpoint must free, in multiples of its size. */
+/** An early checkpoint is due if it would free at least this multiple of its own size, net of the compaction output. */
 const freedFactor = 2;
-/** After compaction has read this many times the size of a checkpoint, a checkpoint adds little cost. */
+/**
+ * An early checkpoint is also due once compaction has replaced this multiple of the checkpoint size, since its relative cost is then small.
+ */
 const replacedFactor = 10;
-/** Share of the log that may be on the disk twice because of rewrites that free little space. */
+/** Compactions that free little space pause once replaced files awaiting deletion exceed this fraction of the log. */
 const heldShareMax = 1 / 4;
 
-/** The growth of the log that makes a checkpoint due. */
+/** The number of bytes by which the log must grow before a checkpoint is due. */
 export function dueAfterBytes(indexBytes: number, afterBytesMin: number): number {
   return Math.max(afterBytesMin, appendedFactor * indexBytes);
 }
@@ -43,7 +48,9 @@ export function isCheckpointDue(facts: CheckpointFacts, afterBytesMin: number): 
   );
 }
 
-/** Whether there is space for another rewrite that frees little, before the next checkpoint deletes the replaced files. */
+/**
+ * Whether another compaction that frees little space may run now. If false, it must wait until a checkpoint has deleted the replaced files.
+ */
 export function mayRewriteMore({ indexBytes, replacedBytes }: CheckpointFacts, logBytes: number): boolean {
   return replacedBytes <= Math.max(freedFactor * indexBytes, heldShareMax * logBytes);
 }

@@ -1,10 +1,10 @@
 /**
  * Writes checkpoints of the index while writes continue.
  *
- * A checkpoint begins at a position of the log, and the index holds everything before it. Tables are copied one at a time, with
- * other work in between, so they may include later writes. The log is fsynced before the checkpoint is published, so that a power
- * cut can't remove an entry to which a slot points. Files replaced by a compaction are deleted only after a checkpoint without them
- * is durable.
+ * A checkpoint records the log position at which it started, and reflects every entry before that position. Index tables are copied one at
+ * a time, with other work in between, so they may also include later writes. The log is fsynced before the checkpoint is published, so that
+ * a power cut can't lose an entry that the checkpoint points to. Files replaced by a compaction are deleted only once a checkpoint that no
+ * longer lists them is durable.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
@@ -37,17 +37,17 @@ export interface CheckpointerOptions {
   readonly quarantine: Quarantine;
   /** Highest checkpoint number so far. */
   readonly number: number;
-  /** Length of the loaded checkpoint; 0 if there was none. */
+  /** Size of the checkpoint that was loaded at startup; 0 if there was none. */
   readonly bytes: number;
-  /** The format to write at first. */
+  /** The initial value of `Checkpointer.format`. */
   readonly format: number;
-  /** End of the log in the index. */
+  /** Returns the position up to which the log has been applied to the index. */
   readonly position: () => AppliedPosition;
-  /** Makes every log entry in the index durable. */
+  /** Fsyncs the log, so that every entry that the index points to is durable. */
   readonly syncLog: () => Promise<void>;
 }
 
-/** The usual length of a segment's record in a checkpoint. */
+/** The typical size of the record that describes one segment in a checkpoint. */
 const segmentRecordBytes = 68;
 
 export class Checkpointer {
@@ -78,7 +78,7 @@ export class Checkpointer {
     return this.#lastWallMs;
   }
 
-  /** The approximate length of a checkpoint that is written now. */
+  /** Estimates the size of a checkpoint of the current index. */
   estimateBytes(): number {
     const { index } = this.#options;
     let bytes = index.segments.count * segmentRecordBytes;
@@ -89,9 +89,7 @@ export class Checkpointer {
     return bytes;
   }
 
-  /**
-   * Writes a checkpoint; durable when it resolves. If it rejects with the disk's error, nothing has changed.
-   */
+  /** Writes a checkpoint, which is durable once the call resolves. If it rejects with a disk error, nothing has changed. */
   async write(): Promise<void> {
     const { branches } = this.#options.index;
     branches.keepsNames = true;
@@ -128,11 +126,11 @@ export class Checkpointer {
     });
     this.#number = number;
     this.#lastWallMs = clock.wallNow();
-    // The second newest stays, in case the newest is corrupt.
+    // Keep the previous checkpoint too, in case the new checkpoint is corrupt.
     await this.keep(2);
   }
 
-  /** Copies of the non-empty tables. Yields to the event loop between portions. */
+  /** Generates a copy of each non-empty table, and yields to the event loop periodically. */
   async *#tables(): AsyncGenerator<CheckpointTable> {
     let copiedBytes = 0;
     for (const space of [...this.#options.index.spaces()]) {
@@ -141,7 +139,7 @@ export class Checkpointer {
         const words = table.dump();
         yield { spaceName: space.name, table: number, words };
         copiedBytes += words.byteLength;
-        // The copy is in the file now.
+        // The consumer has written the copy, so its memory can be freed.
         giveBack(words);
         if (copiedBytes < storageLimits.checkpointTurnBytes) continue;
         copiedBytes = 0;
@@ -153,7 +151,7 @@ export class Checkpointer {
   #segments(): CheckpointSegment[] {
     const segments: CheckpointSegment[] = [];
     for (const segment of this.#options.index.segments.inOrder()) {
-      // A segment without a batch is empty, and may still be abandoned.
+      // Skip a segment that has no batches yet, since it may still be deleted.
       if (segment.end === 0) continue;
       segments.push({
         ordinal: segment.ordinal,
@@ -173,13 +171,13 @@ export class Checkpointer {
     return segments;
   }
 
-  /** Removes all checkpoints durably, so that the next start reads the log alone. */
+  /** Durably removes all checkpoints, so that the next startup rebuilds the index from the log. */
   async removeAll(): Promise<void> {
     await this.keep(0);
     await this.#options.disk.syncDirectory(snapshotDirectory);
   }
 
-  /** Removes all but the newest checkpoints; returns whether it removed any. */
+  /** Removes all but the newest `count` checkpoints. Returns whether any were removed. */
   async keep(count: number): Promise<boolean> {
     const { disk } = this.#options;
     const names = await disk.list(snapshotDirectory);

@@ -1,8 +1,8 @@
 /**
- * Writes the file of a compaction: entries byte for byte, in batches of its own.
+ * Writes the output file of a compaction. Log entries are copied byte for byte and grouped into new batches.
  *
- * Each batch carries the log sequence number of its first entry, so these numbers still rise, with gaps. An empty batch at the end gives
- * the sequence number of the next segment, and shows that the file is complete.
+ * Each batch carries the log sequence number of its first entry, so sequence numbers still increase, but with gaps. A final empty batch
+ * holds the sequence number at which the next segment starts, and shows that the file is complete.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
@@ -27,9 +27,9 @@ export class CompactionFile {
   #used = batchHeaderBytes;
   #entries = 0;
   #sequence = 0;
-  /** End of the durable part. */
+  /** File offset up to which the content has been fsynced. */
   #syncedEnd = 0;
-  /** Position of the batch being filled. */
+  /** File offset of the batch being filled. */
   #position = segmentHeaderBytes;
 
   constructor(options: {
@@ -42,7 +42,7 @@ export class CompactionFile {
     this.#checksum = options.checksum;
   }
 
-  /** Bytes written so far; at the end, the length of the file. */
+  /** Bytes written so far. After `finish`, this is the length of the file. */
   get end(): number {
     return this.#position;
   }
@@ -72,7 +72,9 @@ export class CompactionFile {
     return offset;
   }
 
-  /** Writes the added entries as one batch, and fsyncs every few batches. The log's fsyncs wait for these fsyncs, so each must be short. */
+  /**
+   * Writes the added entries as one batch, and fsyncs every few batches. Each fsync must be short, because it delays the fsyncs of the log.
+   */
   async flush(): Promise<void> {
     if (this.#entries > 0) await this.#writeBatch();
     if (this.#position - this.#syncedEnd < storageLimits.maintenanceSyncBytes) return;

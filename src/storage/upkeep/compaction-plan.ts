@@ -1,19 +1,19 @@
 /**
- * Decides which segments to rewrite next. Pure.
+ * Decides which log segments to compact next. Performs no I/O.
  *
  * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index. A "drop" is a log entry that
  * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
  * a given point.
  *
- * A run of adjacent segments becomes one file, which keeps the log order. A rewrite is worthwhile if less than half of the run
- * would be kept, so that it frees more than it writes, or if it joins many small segments, such as restarts leave. The best run
- * frees the most bytes and copies few.
+ * Compaction rewrites a "run" of adjacent segments into one file, which preserves the log order. A rewrite is worthwhile if less than half
+ * of the run would be kept, so that it frees more than it writes. It is also worthwhile if it merges many small segments, such as those
+ * left by restarts. The best run frees many bytes and copies few.
  *
- * Compaction waits until dead bytes fill a few segments (like Bitcask's merge triggers). Where clients
- * overwrite the same keys again and again, live data soon dies and need never be copied.
+ * Compaction waits until there are a few segments' worth of dead bytes (like Bitcask's merge triggers). If clients keep overwriting the
+ * same keys, most entries are dead by then and never have to be copied.
  *
- * Forgotten entries must stay in the log while an older segment may hold the versions that they superseded. Once they take a tenth of the
- * log, segments are rewritten, oldest first, until these entries can be removed.
+ * Forgotten entries must stay in the log while an older segment may hold the versions that they superseded. Once they make up a tenth of
+ * the log, segments are rewritten, oldest first, until these entries can be removed.
  */
 
 import { storageLimits } from '../storage-limits.ts';
@@ -25,60 +25,60 @@ export interface CompactionCandidate {
   readonly dropBytes: number;
   /** Bytes of forgotten entries. */
   readonly collectedBytes: number;
-  /** No entry of this segment was superseded by an entry before this sequence. */
+  /** Log entries before this sequence supersede nothing that is stored in this segment. */
   readonly cleanSequence: number;
   /** Sequence at the start of the next segment. */
   readonly endSequence: number;
-  /** Whether it may hold hints. */
+  /** Whether the segment may hold hints (writes stored for hinted handoff). */
   readonly mayHoldHints: boolean;
-  /** Whether a compaction wrote it, and the files that it replaced await a checkpoint. */
+  /** Whether the segment is a compaction output whose input files are still on disk, awaiting the next checkpoint. */
   readonly isPending: boolean;
-  /** Whether the segment is finished and intact, and its successor is known. */
+  /** Whether the segment can be compacted: it is sealed and readable, and its start and end sequences are known. */
   readonly isEligible: boolean;
 }
 
-/** Positions of the first and last segment of a run. */
+/** A run of segments to compact. `from` and `to` are the positions of its first and last segment in the list. */
 export interface CompactionRun {
   readonly from: number;
   readonly to: number;
-  /** Whether drops must stay, because an older segment may hold the entries that they removed. */
+  /** Whether drops must be kept, because an older segment may hold the entries that they removed. */
   readonly keepsDrops: boolean;
-  /** Forgotten entries before this sequence may be removed: no older segment holds the versions that they superseded. */
+  /** Forgotten entries before this sequence may be removed, because no older segment holds the versions that they superseded. */
   readonly cleanSequence: number;
 }
 
 export interface CompactionLimits {
   readonly segmentBytesMax: number;
-  /** While all segments together have fewer dead bytes than this, none is rewritten to free them. */
+  /** Compaction to reclaim dead bytes starts only once the segments hold at least this many in total. */
   readonly deadBytesMin: number;
-  /** Whether so many replaced files await a checkpoint that no segment is rewritten only for forgotten entries. */
+  /** Whether too many replaced files await deletion. If so, no segment is rewritten just to remove forgotten entries. */
   readonly isShortOfSpace?: boolean;
 }
 
-/** A run is rewritten if less than this share of it would be kept. The second value is for a full disk. */
+/** A run is rewritten if less than this fraction of it would be kept. `keptShareOfFullMax` applies instead when the disk is full. */
 const keptShareMax = 0.5;
 const keptShareOfFullMax = 63 / 64;
-/** The fixed overhead of an output file. If it were not counted, an empty output would be rewritten again and again. */
+/** The fixed overhead of an output file. It counts as kept bytes, since an empty output would otherwise be compacted endlessly. */
 const overheadBytes = 128;
 /**
- * Prefers runs that free this many times more than they keep. The latest segment holds nearly all live versions of frequently
- * written keys, and these will soon be dead too. Other runs follow when no preferred run is left.
+ * Runs that free more than this multiple of the bytes that they keep are compacted first. This postpones the newest segment: it holds most
+ * live versions of frequently written keys, and those versions will soon be dead too.
  */
 const keptWeight = 4;
-/** A segment that keeps more than this share is not joined to a sparse run. */
+/** A segment is left out of a mostly dead run if more than this fraction of the segment would be kept. */
 const keptShareOfOneMax = 0.75;
-/** Forgotten entries may take this share of the log before older segments are rewritten for them. */
+/** When forgotten entries exceed this fraction of the log, old segments are rewritten so that those entries can be removed. */
 const collectedShareMax = 0.1;
-/** This many adjacent segments are joined if together they fill less than half of a segment. */
+/** Small adjacent segments are merged if at least this many together take up no more than half the maximum segment size. */
 const smallSegmentsMin = 8;
 
-/** Picks the run to compact from all segments in log order; undefined if none is worthwhile. */
+/** Picks the next run to compact. `segments` must list all segments in log order. Returns undefined if no run is worthwhile. */
 export function planCompaction(
   segments: readonly CompactionCandidate[],
   { segmentBytesMax, deadBytesMin, isShortOfSpace = false }: CompactionLimits,
 ): CompactionRun | undefined {
   const isDueForDeadBytes = deadBytes(segments) >= deadBytesMin;
-  // Runs that copy much and free little come last. If `deadBytesMin` is 0, only the freed bytes count.
+  // Try the weighted gain first, so that runs that copy much and free little come last. If `deadBytesMin` is 0, rank by freed bytes only.
   const weights = deadBytesMin > 0 ? [keptWeight, 0] : [0];
   const runs = weights.map((weight) => sparsestRun(segments, { segmentBytesMax, weight, keptShareMax }));
   return (
@@ -88,13 +88,13 @@ export function planCompaction(
   );
 }
 
-/** Picks the run that frees the most on a full disk. Its result must fit into the reserved space. */
+/** Picks the run to compact when the disk is full. The output must fit into `roomBytes`, the space reserved for this case. */
 export function planForRoom(
   segments: readonly CompactionCandidate[],
   roomBytes: number,
 ): CompactionRun | undefined {
   const limits = { segmentBytesMax: roomBytes, keptShareMax: keptShareOfFullMax };
-  // A longer run copies more before it frees anything.
+  // Prefer runs that copy little, because no space is freed until the copy is complete.
   return (
     sparsestRun(segments, { ...limits, weight: keptWeight }) ??
     sparsestRun(segments, { ...limits, weight: 0 })
@@ -102,8 +102,8 @@ export function planForRoom(
 }
 
 /**
- * The share of the event loop's time for compaction. It is small while compaction keeps up, and reaches its maximum when the log
- * has three times the usual dead bytes. The usual amount is `deadBytesMin` plus the number of live bytes, because half-live
+ * The fraction of event loop time that compaction may use. It is small while compaction keeps up, and reaches its maximum when the log has
+ * three times the normal amount of dead bytes. The normal amount is `deadBytesMin` plus the number of live bytes, because half-live
  * segments are not compacted.
  */
 export function compactionShare(
@@ -117,7 +117,7 @@ export function compactionShare(
   return Math.min(most, Math.max(least, least + behind * (most - least)));
 }
 
-/** The run with the greatest gain: freed bytes minus `weight` times the kept ones. */
+/** Finds the run with the highest gain, defined as freed bytes minus `weight` times kept bytes. */
 function sparsestRun(
   segments: readonly CompactionCandidate[],
   limits: { readonly segmentBytesMax: number; readonly weight: number; readonly keptShareMax: number },
@@ -176,7 +176,7 @@ function smallRun(segments: readonly CompactionCandidate[], bytesMax: number): C
   return undefined;
 }
 
-/** The oldest segment that keeps forgotten entries on the disk, once these take too much of the log. */
+/** If forgotten entries take up too much of the log, picks the oldest segment that must be rewritten before they can be removed. */
 function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun | undefined {
   const fixed = segments.findIndex((segment) => !segment.isEligible);
   const rewritable = fixed < 0 ? segments : segments.slice(0, fixed);
@@ -185,7 +185,7 @@ function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun 
   if (collected <= bytes * collectedShareMax) return undefined;
   const last = rewritable.findLastIndex((segment) => segment.collectedBytes > 0);
   const endSequence = rewritable[last]?.endSequence ?? 0;
-  // Entries after this sequence can't be removed before the next checkpoint.
+  // Forgotten entries after this sequence can't be removed until the next checkpoint.
   let cleanSequence = Number.MAX_SAFE_INTEGER;
   for (const [position, segment] of rewritable.slice(0, last + 1).entries()) {
     if (segment.isPending) {
@@ -209,7 +209,7 @@ export function runOf(segments: readonly CompactionCandidate[], from: number, to
   };
 }
 
-/** The lowest clean sequence of all segments before a position. */
+/** The lowest `cleanSequence` among the segments before `position`. */
 function cleanSequenceBefore(segments: readonly CompactionCandidate[], position: number): number {
   return segments
     .slice(0, position)

@@ -1,18 +1,18 @@
 /**
- * Rewrites a run of adjacent segments into one file with the entries that are still needed.
+ * Compacts a "run" of adjacent log segments into one output file, which holds only the entries that are still needed.
  *
  * A "forgotten" entry is a tombstone or expired value that garbage collection has removed from the index. A "drop" is a log entry that
  * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
  * a given point.
  *
- * Compaction copies the entries to which the index points, byte for byte. It also keeps drops while an older segment may hold the entries
- * that they removed, and forgotten entries below the tombstone floor while an older segment may hold the versions that they
- * superseded. Without them a replay would bring those back.
+ * Compaction copies the live entries (those that the index points to) byte for byte. It also keeps drops and forgotten entries while an
+ * older segment may hold the versions that they removed. Otherwise a replay would resurrect those versions.
  *
- * The log is fsynced before the output gets its name, so that a newer version is durable before the entry that it replaces
- * disappears. Only then is the index pointed to the output, a portion at a time, except for entries superseded meanwhile. Replaced
- * files stay until a checkpoint without them is durable, so a crash at any instant leaves either those files or the output. An
- * empty output is written too: it covers the ids of the run, so that no older file can take their place.
+ * The log is fsynced before the output is renamed into place, so that a newer version is durable before the entry that it replaces
+ * disappears. Only then is the index updated, in batches, to point to the output. Entries that were superseded in the meantime are skipped.
+ * The input files are kept until a checkpoint that no longer lists them is durable, so a crash always leaves either the inputs or the
+ * output. The output is written even if it is empty: it covers the run's segment ids, so that recovery ignores any older file with those
+ * ids.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -37,9 +37,9 @@ import type { StabilityFloors } from '../floors/stability-floors.ts';
 import { checkStopped, WorkShare } from './work-share.ts';
 import { giveBack } from '../../core/byte-pool.ts';
 
-/** Segments with at most this share of live bytes are not read whole: their live entries are found through the index. */
+/** A segment is "sparse" if at most this fraction of it is live. Only its live entries are read, at offsets taken from the index. */
 const sparseShareMax = 1 / 8;
-/** Visiting this many slots costs as much as looking up one entry. */
+/** Scanning this many index slots costs about as much as looking up one log entry in the index. */
 const slotsPerEntryMax = 16;
 
 export interface CompactionOptions {
@@ -48,30 +48,30 @@ export interface CompactionOptions {
   readonly random: Random;
   readonly checksum: Checksum;
   readonly index: LogIndex;
-  /** Adjacent and sealed segments, in log order. */
+  /** The segments to compact, in log order. They must be adjacent and sealed. */
   readonly run: readonly Segment[];
   readonly keepsDrops: boolean;
   readonly floors: StabilityFloors;
-  /** No entry of older segments was superseded by an entry before this sequence. */
+  /** Log entries before this sequence supersede nothing that is stored in the segments before the run. */
   readonly cleanSequence: number;
   /** Sequence at the start of the segment after the run. */
   readonly endSequence: number;
   readonly bytesPerSecond: number;
-  /** Share of the event loop's time; see `WorkShare`. */
+  /** The fraction of event loop time that the compaction may use; see `WorkShare`. */
   readonly share: number;
-  /** Makes every log entry in the index durable. */
+  /** Fsyncs the log, so that every entry that the index points to is durable. */
   readonly syncLog: () => Promise<void>;
   /** Aborted when the store closes. */
   readonly signal: AbortSignal;
 }
 
 export interface CompactionResult {
-  /** The result, which has replaced the run in the index's segment table. */
+  /** The output segment, which has replaced the run in the index's segment table. */
   readonly segment: Segment;
   readonly bytesRead: number;
 }
 
-/** Some entries of a segment of the run, with facts about that segment. */
+/** A chunk of entries read from an input segment, with details of that segment. */
 interface PartOfRun {
   readonly part: SegmentPart;
   readonly segment: Segment;
@@ -80,10 +80,7 @@ interface PartOfRun {
   readonly isNeededForReplay: boolean;
 }
 
-/**
- * Compacts a run. Rejects, and leaves nothing behind, if the disk fails, a segment is corrupt or the signal
- * aborts.
- */
+/** Compacts a run. If the disk fails, a segment is corrupt or the signal is aborted, removes the partial output and rejects. */
 export async function compact(options: CompactionOptions): Promise<CompactionResult> {
   return await new Compaction(options).run();
 }
@@ -112,7 +109,7 @@ class Compaction {
     const collectedBefore = collectedBytesOf(run);
     const first = run[0];
     const last = run.at(-1);
-    assert(first !== undefined && last !== undefined, 'a run has segments');
+    assert(first !== undefined && last !== undefined, 'expected at least one segment to compact');
     const name = {
       firstId: first.firstId,
       lastId: last.lastId,
@@ -139,7 +136,7 @@ class Compaction {
       if (this.#dropBytes + this.#collectedBytes === 0) segment.spotlessBytes = this.#movedBytes;
       return { segment, bytesRead: this.#bytesRead };
     } catch (error) {
-      // Only the first failure is reported; recovery copes with leftovers.
+      // Ignore cleanup errors and report the original failure. Recovery handles any leftover files.
       await file.close().catch(() => undefined);
       await disk.remove(`${path}.tmp`).catch(() => undefined);
       await disk.remove(path).catch(() => undefined);
@@ -153,8 +150,8 @@ class Compaction {
     const live = await this.#findLive();
     for (const [position, segment] of run.entries()) {
       const isNeededForReplay = this.#isNeededForReplay(position);
-      // An entry forgotten during the walk is not in the list, but may have to be kept, so the condition is
-      // checked again.
+      // Check again that the segment is sparse. An entry that was forgotten during the index scan is missing from `live`, but may have to
+      // be kept.
       const offsets = this.#isSparse(position) ? live.get(segment) : undefined;
       const parts =
         offsets === undefined
@@ -169,7 +166,9 @@ class Compaction {
     await output.finish(endSequence);
   }
 
-  /** Whether only a few entries of a segment must be kept, all of which are live. */
+  /**
+   * Whether the segment has few live entries, and no dead entries that must be kept. A corrupt segment need only meet the second condition.
+   */
   #isSparse(position: number): boolean {
     const segment = this.#options.run[position];
     if (segment === undefined) return false;
@@ -179,7 +178,8 @@ class Compaction {
   }
 
   /**
-   * Offsets of the live entries in sparse segments; empty if walking through the index costs more than looking up their entries.
+   * Scans the index for the offsets of the live entries in sparse segments. Returns an empty map if it is cheaper to read those segments in
+   * full and look up each entry.
    */
   async #findLive(): Promise<ReadonlyMap<Segment, Uint32Array>> {
     const { run, index, clock } = this.#options;
@@ -222,11 +222,11 @@ class Compaction {
     }
   }
 
-  /** The token of an entry that must be kept; undefined for others. */
+  /** Returns the entry's token if the entry is a live record or a drop that must be kept; otherwise undefined. */
   #neededToken(entry: EntryView, bytes: Uint8Array, place: EntryPlace): Token | undefined {
     const { index, keepsDrops } = this.#options;
     if (entry.kind === recordKind) {
-      // Most entries are dead, so decoding all of them would take most of the time.
+      // Read only the token. Most entries are dead, and decoding them in full would dominate the cost.
       const token = tokenOfEncoded(bytes, entry.payloadStart, entry.start + entry.length);
       const space = index.spaceHeld(entry.spaceName);
       if (space === undefined || index.slotAt(space.table(token), token, place) < 0) return undefined;
@@ -242,8 +242,8 @@ class Compaction {
   }
 
   /**
-   * Whether a dead entry must be kept because a replay without it could bring back the version that it superseded. This applies only to
-   * forgotten entries and drops of the node's own records.
+   * Whether a dead entry must be kept because a replay without it could resurrect the version that it superseded. This applies only to
+   * forgotten entries, and to drops of records that this node holds as a replica.
    */
   #isCollected(entry: EntryView, bytes: Uint8Array): boolean {
     if (entry.spaceName !== '') return false;
@@ -252,10 +252,10 @@ class Compaction {
     const { index, floors } = this.#options;
     const record = decodeRecord(payloadOf(entry, bytes));
     const { key, token, version } = record;
-    // The versions that it superseded are evicted too.
+    // If this version was evicted from a cache, so were all versions that it superseded.
     if (index.cuts.isGone(record)) return false;
     if (!isCollectable(version, floors.floorFor(token))) return false;
-    // A newer version of the key also keeps the superseded version from coming back.
+    // The entry is not needed if the key has a newer, intact version, since that version also supersedes the old versions.
     const slot = index.find(index.own, key, token);
     return slot < 0 || index.own.table(token).isDamagedAt(slot);
   }
@@ -270,13 +270,13 @@ class Compaction {
     return number;
   }
 
-  /** Waits as the rate demands. Throws when the store closes. */
+  /** Sleeps as needed to stay within the rate limit. Throws if the store is closing. */
   async #pause(): Promise<void> {
     const { clock, bytesPerSecond, signal } = this.#options;
     checkStopped(signal);
     const dueMs = this.#startedMs + (this.#bytesRead / bytesPerSecond) * 1_000;
     const waitMs = dueMs - clock.monotonicNow();
-    // Timers are coarse: many short waits would take much longer than asked.
+    // Timers are coarse, so many short sleeps would take much longer than requested.
     if (waitMs < 10) return;
     await sleep(clock, Math.ceil(waitMs), signal);
     checkStopped(signal);
@@ -289,7 +289,7 @@ class Compaction {
     segment.dropBytes = this.#dropBytes;
     segment.mayHoldHints = this.#mayHoldHints;
     for (let next = 0; next < this.#moves.count; next += storageLimits.compactionSlotsPerTurn) {
-      // This must be finished: a half-changed index would point to a file that is deleted.
+      // Continue even if the store is closing. A partly updated index would point to a deleted file.
       await this.#share.sliceToTheEnd(() => this.#repoint(next, segment));
       await nextTurn(clock);
     }
@@ -297,7 +297,7 @@ class Compaction {
     for (const source of run) index.segments.remove(source);
   }
 
-  /** Applies one portion of the moves. */
+  /** Points one batch of index slots to the output segment, starting at move number `from`. */
   #repoint(from: number, segment: Segment): void {
     const { index, run } = this.#options;
     const end = Math.min(from + storageLimits.compactionSlotsPerTurn, this.#moves.count);
@@ -324,10 +324,10 @@ function collectedBytesOf(run: readonly Segment[]): number {
   return run.reduce((sum, segment) => sum + segment.collectedBytes, 0);
 }
 
-/** A copied entry. */
+/** An entry that was copied from offset `from` of an input segment to offset `to` of the output. */
 interface Move {
   readonly token: Token;
-  /** Position of the segment in its run, and of the space in `#spaces`. */
+  /** Position of the input segment in the run. Likewise, `space` is the position of the key space in `#spaces`. */
   readonly segment: number;
   readonly space: number;
   readonly length: number;
@@ -339,8 +339,8 @@ const moveWords = 7;
 const firstWords = 1_024 * moveWords;
 
 /**
- * The old and new place of each copied entry: 28 bytes each in one typed array, because a segment may hold
- * half a million.
+ * The old and new location of each copied entry. Moves are packed into one typed array, at 28 bytes each, because a segment may hold half a
+ * million entries.
  */
 class MoveList {
   #words = new Uint32Array(firstWords);

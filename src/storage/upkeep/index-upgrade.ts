@@ -1,9 +1,10 @@
 /**
- * Completes index slots that came from a checkpoint of format 2, which stores neither the expiry nor the first key segment ("branch").
+ * Fills in index slots that were loaded from a format 2 checkpoint. That format stores neither the expiry nor the top-level key prefix
+ * ("branch").
  *
- * It reads each of their keys once, in the background and within a share of the event loop's time. The store serves meanwhile:
- * listings read such keys, and an expiry is read when it is needed. The upgrade begins only once checkpoints may have format 3,
- * since the next start would otherwise have to repeat it.
+ * The upgrade reads the key of each such slot once, in the background, using a limited fraction of event loop time. Meanwhile the store
+ * serves requests, and reads the missing keys and expiries from the log on demand. The upgrade starts only once checkpoints may be written
+ * in format 3, since it would otherwise have to be repeated after a restart.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
@@ -29,14 +30,14 @@ export interface IndexUpgradeOptions {
 export class IndexUpgrade {
   readonly #options: IndexUpgradeOptions;
   readonly #stop = new AbortController();
-  /** Never rejects. */
+  /** The upgrade task, once it has started. It never rejects. */
   #running: Promise<void> | undefined;
 
   constructor(options: IndexUpgradeOptions) {
     this.#options = options;
   }
 
-  /** Does nothing if all slots are complete, or if it was called before. */
+  /** Starts the upgrade in the background. Does nothing if no slot needs it, or if it has already been started. */
   start(): void {
     if (this.#options.index.branches.unknownSlots === 0) return;
     this.#running ??= this.#run().catch((error: unknown) => {
@@ -54,7 +55,9 @@ export class IndexUpgrade {
   async #run(): Promise<void> {
     const { index, clock, observer, checkpoint } = this.#options;
     const keys = index.branches.unknownSlots;
-    observer.log('info', 'index.upgrading', `reading ${keys} keys once, to upgrade the index`, { keys });
+    observer.log('info', 'index.upgrading', `upgrading the index: reading ${keys} keys in the background`, {
+      keys,
+    });
     const share = new WorkShare({ clock, signal: this.#stop.signal });
     for (const table of index.own.tables) {
       let from = table.count === 0 ? undefined : table.tokenAt(table.firstSlot());
@@ -66,12 +69,15 @@ export class IndexUpgrade {
         await nextTurn(clock);
       }
     }
-    // No checkpoint is needed if only unreadable keys were left from an earlier upgrade.
+    // Skip the checkpoint if no slot was upgraded, which happens when an earlier upgrade left only unreadable keys.
     if (index.branches.unknownSlots < keys) await checkpoint();
-    observer.log('info', 'index.upgraded', 'the index is upgraded');
+    observer.log('info', 'index.upgraded', 'the index upgrade is complete');
   }
 
-  /** Completes the slots of one event-loop tick. Returns the token at which to continue, since slots move. */
+  /**
+   * Upgrades as many slots as fit into one event loop tick. Returns the position to resume at as a token, since slots may move between
+   * ticks.
+   */
   #completeSome(table: PartitionIndex, from: Token): Token | undefined {
     const { sweptSlotsPerTurn, sweptSlotsPerRead } = storageLimits;
     let work = 0;
@@ -84,7 +90,7 @@ export class IndexUpgrade {
     return undefined;
   }
 
-  /** An unreadable entry is marked as corrupt, and the version that repairs it has a complete slot. */
+  /** Upgrades one slot. If its entry is unreadable, the slot is marked as corrupt instead; a later repair then writes a complete slot. */
   #complete(table: PartitionIndex, slot: number): void {
     const { index, entries } = this.#options;
     const key = entries.keySync(index.placeOf(table, slot), 0, table.tokenAt(slot));

@@ -1,6 +1,6 @@
 /**
- * Finds the live entries of segments that are mostly dead. One walk through the index costs much less than
- * looking up every entry of these segments.
+ * Finds the live entries of log segments that are mostly dead. One scan of the index costs much less than looking up every entry of these
+ * segments.
  */
 
 import { storageLimits } from '../storage-limits.ts';
@@ -12,8 +12,8 @@ import type { Segment } from '../log/segment.ts';
 import type { WorkShare } from './work-share.ts';
 
 /**
- * The offsets of the live entries in each of these segments, ascending; an offset may appear twice. The segments are sealed, so no
- * entry becomes live during the walk. An entry that dies meanwhile may or may not be included.
+ * Returns the offsets of the live entries in each given segment, in ascending order. An offset may appear twice. The segments are sealed,
+ * so no entry becomes live during the scan. An entry that is superseded during the scan may or may not be included.
  */
 export async function liveOffsets(
   index: LogIndex,
@@ -24,7 +24,7 @@ export async function liveOffsets(
   if (segments.length === 0) return found.sorted();
   for (const space of index.spaces()) {
     for (const table of space.tables) {
-      // Slots move as keys come and go, so the walk continues at a token.
+      // Slots move as keys are added and removed, so the scan resumes from a token instead of a slot number.
       let from: Token | undefined = { high: 0, low: 0 };
       while (from !== undefined) {
         const start: Token = from;
@@ -44,7 +44,7 @@ class FoundOffsets {
   /** Slots visited since the last event-loop tick. */
   seenThisTurn = 0;
   readonly #segments: readonly Segment[];
-  /** By the ordinals of segments. */
+  /** The offsets found so far, indexed by segment ordinal. */
   readonly #offsets: (OffsetList | undefined)[] = [];
 
   constructor(segments: readonly Segment[]) {
@@ -52,11 +52,14 @@ class FoundOffsets {
     for (const segment of segments) this.#offsets[segment.ordinal] = new OffsetList();
   }
 
-  /** Visits the next slots from a token on; returns the token to resume at, or undefined at the end. */
+  /**
+   * Scans slots, starting at token `from`, up to the limit for one tick. Returns the token to resume at, or undefined at the end of the
+   * table.
+   */
   look(table: PartitionIndex, from: Token): Token | undefined {
     let slot = table.seek(from);
     for (; slot >= 0; slot = table.slotAfter(slot)) {
-      // Don't stop at the starting token, or the walk may never advance.
+      // Don't stop at the starting token, or the scan may never advance.
       if (this.seenThisTurn >= storageLimits.compactionSlotsSeenPerTurn && !table.isTokenAt(slot, from))
         break;
       this.seenThisTurn++;

@@ -1,10 +1,10 @@
 /**
  * The scrubber: rereads and verifies every entry that the index points to, at a limited rate.
  *
- * Disks rot unnoticed, and an unreadable copy is useless when the other replicas fail. An entry with a wrong checksum, or with another
- * version than its index slot, is marked as corrupt. It is then excluded from the Merkle hash of its partition, so anti-entropy finds the
- * difference and repairs it. Its bytes are quarantined first. Dead entries are not read, because compaction verifies all entries that it
- * copies.
+ * It finds silent disk corruption before the other replicas fail and this copy is needed. An entry is marked as corrupt if its checksum is
+ * wrong or its version differs from the version in its index slot. Its bytes are quarantined. It is also excluded from the Merkle hash of
+ * its partition, so anti-entropy finds the difference and repairs it. Dead entries are not scrubbed, because compaction verifies all
+ * entries that it copies.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -69,7 +69,7 @@ export class Scrubber {
         if (table.recountSum()) continue;
         progress.sumMismatches++;
         const sum = `the Merkle hash of partition ${partition}`;
-        const message = `${sum} did not match its versions; it has been corrected`;
+        const message = `${sum} did not match the partition's index entries, and has been recomputed`;
         this.#options.observer.log('error', 'scrub.sum-mismatch', message, { partition });
       }
     }
@@ -87,7 +87,7 @@ export class Scrubber {
     }
   }
 
-  /** A page of entries from a slot on. Entries with the same token stay together. */
+  /** Collects the next page of entries to verify, starting at slot `first`. Entries with the same token are never split across pages. */
   #pageFrom(table: PartitionIndex, first: number): readonly Suspect[] {
     const page: Suspect[] = [];
     let bytes = 0;
@@ -124,7 +124,7 @@ export class Scrubber {
   }
 }
 
-/** The slot after a page, found by its token because slots may have moved. */
+/** Returns the first slot after a page. It searches by the page's last token, because slots may have moved. */
 function slotBehind(table: PartitionIndex, page: readonly Suspect[]): number {
   const last = page.at(-1)?.token;
   if (last === undefined) return -1;
@@ -133,7 +133,7 @@ function slotBehind(table: PartitionIndex, page: readonly Suspect[]): number {
   return slot;
 }
 
-/** Tracks the findings of a scrub, limits its rate, and notices when it must stop. */
+/** Tracks the findings of a scrub, limits its rate, and checks whether it has been stopped. */
 class ScrubProgress {
   records = 0;
   bytes = 0;
@@ -144,7 +144,7 @@ class ScrubProgress {
   readonly #stopping: AbortSignal;
   readonly #startedMs: number;
 
-  /** `stopping` aborts when the store closes. */
+  /** `stopping` is aborted when the store closes. */
   constructor(options: ScrubOptions, clock: Clock, stopping: AbortSignal) {
     this.#options = options;
     this.#clock = clock;
@@ -156,7 +156,7 @@ class ScrubProgress {
     return this.#stopping.aborted || this.#options.signal?.aborted === true;
   }
 
-  /** Reports the progress, and waits as the rate demands, or until the scrub is stopped. */
+  /** Reports progress, then sleeps as needed to stay within the rate limit. Returns early if the scrub is stopped. */
   async pause(): Promise<void> {
     this.#options.onProgress?.(this.report());
     const dueMs = this.#startedMs + (this.bytes / this.#options.bytesPerSecond) * 1_000;

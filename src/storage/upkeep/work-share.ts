@@ -1,17 +1,20 @@
 /**
- * Throttles background work to a share of the event loop's time, in addition to its limit in bytes a second. With small entries,
- * the CPU time of this work delays clients more than its disk I/O does.
+ * Throttles background work to a fraction of event loop time. A limit in bytes per second is not enough: when log entries are small, the
+ * CPU time of the work delays clients more than its disk I/O does.
  *
- * The work runs in time slices that are short enough for clients to wait for, with pauses between them.
+ * The work runs in time slices with pauses between them. Each slice is short enough not to delay clients noticeably.
  */
 
 import { sleep, type Clock } from '../../ports/clock.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { StoreError } from '../../core/errors.ts';
 
-/** Timers are coarse: many short pauses would take much longer than asked. */
+/** The minimum length of a pause. Timers are coarse, so many short pauses would take much longer than requested. */
 const restMsMin = 10;
-/** Slices take a millisecond or two. If a slice seems to take longer, the process stalled, and the following pause would be too long. */
+/**
+ * Upper limit on the measured duration of a slice. Slices take a millisecond or two, so a longer duration means that the process stalled.
+ * Counting the stall would make the next pause too long.
+ */
 const sliceMsMax = 50;
 
 export class WorkShare {
@@ -20,23 +23,21 @@ export class WorkShare {
   readonly #share: number;
   #owedMs = 0;
 
-  /**
-   * `signal` aborts when the store closes. `share` is between 0 and 1, by default `storageLimits.maintenanceShare`.
-   */
+  /** `signal` is aborted when the store closes. `share` is between 0 and 1, and defaults to `storageLimits.maintenanceShare`. */
   constructor(options: { readonly clock: Clock; readonly signal: AbortSignal; readonly share?: number }) {
     this.#share = options.share ?? storageLimits.maintenanceShare;
     this.#clock = options.clock;
     this.#signal = options.signal;
   }
 
-  /** Runs a slice of work, and pauses once enough pause time is due. Throws `STORE_CLOSED` when the store closes. */
+  /** Runs a slice of work, then pauses if enough pause time has accumulated. Throws `STORE_CLOSED` if the store is closing. */
   async slice(work: () => void): Promise<void> {
     checkStopped(this.#signal);
     await this.sliceToTheEnd(work);
     checkStopped(this.#signal);
   }
 
-  /** Like `slice`, for work that must not stay half done: when the store closes it continues without pauses. */
+  /** Like `slice`, but for work that must run to completion. If the store is closing, the work continues without pauses. */
   async sliceToTheEnd(work: () => void): Promise<void> {
     const startMs = this.#clock.monotonicNow();
     work();

@@ -1,8 +1,9 @@
 /**
- * Applies the acceptor's rules (core/consensus/acceptor.ts) to the store. A promise is stored on the disk (`prepare`), or kept in
- * memory for the fast path. All methods are synchronous, so that nothing comes between a check and the append after it.
+ * Applies the Paxos acceptor rules (core/consensus/acceptor.ts) to the store. A promise is either stored on disk (`prepare`) or, for the
+ * fast path, kept in memory. All methods are synchronous, so that no other write can run between a check and the append that follows it.
  *
- * The fast path is a Paxos accept without a prepare phase. An entry is "staged" while it is in a batch that is not durable yet.
+ * The fast path is a Paxos accept without a prepare phase. An entry is "staged" while it is in a batch that is not durable yet. A "dot" is
+ * a version id, which also serves as the ballot.
  */
 
 import {
@@ -32,9 +33,9 @@ export interface AcceptorRulesOptions {
   readonly index: LogIndex;
   readonly floors: StabilityFloors;
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
-  /** The newest version of a key, durable or on its way to the disk. */
+  /** Returns the newest version of a key, whether durable or staged. */
   readonly heldOf: (space: KeySpace, key: TokenKey) => HeldVersion | undefined;
-  /** Stores a promise for the ballot `dot`, when a refusal shows that the key needs another consensus round. */
+  /** Stores a promise for the ballot `dot`. Called when a rejection shows that the key needs another consensus round. */
   readonly note: (key: KeyBytes, dot: Dot) => void;
 }
 
@@ -47,12 +48,12 @@ export class AcceptorRules {
     this.#options = options;
   }
 
-  /** Throws `CLAIMED` if a ballot can't be promised. */
+  /** Throws `CLAIMED` if this acceptor cannot promise the ballot of `prepare`. */
   checkPrepare(prepare: StoredRecord): void {
     this.#obey(prepare, judgePrepare(this.#stateOf(prepare), prepare));
   }
 
-  /** Throws `NackError` if a version may not be stored. */
+  /** Throws `NackError` if the acceptor rules forbid storing this version. */
   check(record: StoredRecord, path: MergePath): void {
     this.#obey(record, judge(this.#stateOf(record), record, path));
   }
@@ -98,12 +99,12 @@ export class AcceptorRules {
     return compareDots(promised, stored) > 0 ? promised : stored;
   }
 
-  /** Whether there may be a promise, stored or in memory. */
+  /** Whether the key may have a promise, either stored or in memory. */
   isAny(key: TokenKey): boolean {
     return this.promises.of(key.token) !== undefined || this.isStored(key);
   }
 
-  /** Whether there may be a stored promise on a key, durable or staged. */
+  /** Whether the key may have a stored promise, either durable or staged. */
   isStored(key: TokenKey): boolean {
     const { storedPromises } = this.#options.index;
     if (storedPromises.keys === 0 && storedPromises.stagedBytes === 0) return false;

@@ -1,12 +1,12 @@
 /**
- * Replaces an unreadable version by the records that other replicas hold for its token.
+ * Replaces a corrupt version with the records that other replicas hold for its token.
  *
- * The corrupt slot stays in the index until the new record is durable, and is replaced atomically when the batch settles. If no
- * replica holds a record, the slot is simply removed.
+ * The corrupt index slot stays until the new record is durable, and is then replaced atomically. If no replica holds a record, the slot is
+ * simply removed.
  *
- * The key of the corrupt entry may be unreadable, so no log entry can remove it. It stays gone after a restart only because the checkpoint
- * lacks its slot. So an entry is replaced only if it was read and failed its checksum. An entry that the disk failed to read may be intact,
- * and would come back from the log.
+ * The removal cannot be written to the log, because the key of the corrupt entry may be unreadable. It survives a restart only because the
+ * next checkpoint omits the slot. So an entry is replaced only if it was read and failed its checksum. An entry that caused a disk read
+ * error may be intact, and a replay of the log would bring it back.
  */
 
 import { isCollectable } from '../../core/stability.ts';
@@ -20,7 +20,7 @@ import type { PartitionIndex } from '../index/partition-index.ts';
 import type { StabilityFloors } from '../floors/stability-floors.ts';
 import type { DamagedVersion } from '../store.ts';
 
-/** See `Store.replaceDamaged`; the caller writes the checkpoint. */
+/** See `Store.replaceDamaged`. The caller must write a checkpoint afterwards. */
 export async function replaceDamaged(
   parts: {
     readonly index: LogIndex;
@@ -54,7 +54,7 @@ export async function replaceDamaged(
   return supplanted.every(Boolean) && slotOf(table, damaged) < 0;
 }
 
-/** The slot of a version that is still corrupt, or -1. */
+/** Finds the index slot of a version. Returns -1 if the version is gone or no longer marked as corrupt. */
 function slotOf(table: PartitionIndex, { token, wallMs, counter, checksum }: SummedVersion): number {
   for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
     const isSame = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;

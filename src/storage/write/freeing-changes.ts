@@ -1,8 +1,8 @@
 /**
- * Decides which writes free space in the store. On a full disk, only these may use the reserved space (log/log-reserve.ts).
+ * Decides which writes free space in the store. On a full disk, only these writes may use the reserved space (log/log-reserve.ts).
  *
- * They are tombstones, removals of hints and promises, versions smaller than their predecessor, and updates that remove an entry or a page
- * from a B+tree. Paxos promises count too, since many deletes need consensus.
+ * They are tombstones, removals of hints and Paxos promises, versions smaller than their predecessor, and updates that remove an entry or a
+ * page from a B+tree. Writes of Paxos promises are allowed too, since many deletes need consensus.
  */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
@@ -24,7 +24,7 @@ export class FreeingChanges {
     this.#entries = options.entries;
   }
 
-  /** Whether any write in the batch frees space. The rest of the batch is then written too. */
+  /** Whether any write in the batch frees space. If so, the whole batch may use the reserved space. */
   areIn({ entries, rows }: StagedBatch): boolean {
     if (entries.some((entry) => this.has(entry))) return true;
     if (rows === undefined) return false;
@@ -49,13 +49,13 @@ export class FreeingChanges {
     try {
       return this.#entries.recordSync(place, space.nameBytes.length);
     } catch {
-      // Readers of the key will notice the corruption.
+      // Ignore the error here. A later read of the key will detect the corruption.
       return undefined;
     }
   }
 }
 
-/** Number of pages and entries that belong to a record beside its own bytes. */
+/** Counts the pages and entries of a record's B+trees. Both counts are 0 if the record is not a B+tree root. */
 function contentOf({ isTree, version }: StoredRecord): { readonly pages: number; readonly entries: number } {
   if (!isTree) return { pages: 0, entries: 0 };
   const tree = decodeTreeValue(version.value);

@@ -1,4 +1,7 @@
-/** Waiters for the outcomes of merges: `LoneMerge` for a single merge, and `MergeGroup` for merges that share a `Promise`. */
+/**
+ * Delivers the outcomes of merges (writes to the store) to their callers. `LoneMerge` serves a single merge, and `MergeGroup` serves
+ * several merges that share one `Promise`.
+ */
 
 import { StoreError, storeErrorOf } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -6,13 +9,13 @@ import { changed, type MergeResult } from '../store.ts';
 
 type Outcome = MergeResult | StoreError;
 
-/** Waits for merges, and receives the outcome of each once. */
+/** Receives the outcomes of merges. `decide` is called at most once per merge. */
 export interface MergeWaiter {
   decide(index: number, outcome: Outcome): void;
 }
 
 export class MergeGroup implements MergeWaiter {
-  /** The outcome of each merge, in order, once all are decided. */
+  /** Resolves to the outcomes of all merges, in order, once every merge has finished. */
   readonly outcomes: Promise<readonly Outcome[]>;
   readonly #outcomes: Outcome[];
   #undecided: number;
@@ -20,7 +23,7 @@ export class MergeGroup implements MergeWaiter {
 
   constructor(count: number) {
     this.#undecided = count;
-    // Nearly all merges end as `changed`.
+    // Prefill with `changed`, which is the outcome of nearly all merges.
     this.#outcomes = new Array<Outcome>(count).fill(changed);
     this.outcomes = new Promise((resolve) => {
       this.#resolve = resolve;
@@ -33,14 +36,14 @@ export class MergeGroup implements MergeWaiter {
     this.changed(1);
   }
 
-  /** Counts `count` more merges as stored. */
+  /** Marks `count` more merges as finished, without changing their recorded outcome (`changed` by default). */
   changed(count: number): void {
     this.#undecided -= count;
     if (this.#undecided === 0) this.#resolve(this.#outcomes);
   }
 }
 
-/** The waiter for one merge; a refusal rejects its `Promise`. */
+/** The waiter for a single merge. It rejects the caller's `Promise` if the merge fails. */
 export class LoneMerge implements MergeWaiter {
   readonly #resolve: (result: MergeResult) => void;
   readonly #reject: (error: StoreError) => void;
@@ -56,7 +59,7 @@ export class LoneMerge implements MergeWaiter {
   }
 }
 
-/** Turns an error of `merge` into the outcome of every record. */
+/** Calls `merge`. If it throws synchronously, returns that error as the outcome of every record. */
 export function eachRefused(
   records: readonly StoredRecord[],
   merge: () => Promise<readonly Outcome[]>,

@@ -1,19 +1,19 @@
 /**
- * The Paxos ballots that this node has promised in memory, for fast-path updates (accepts without a prepare) of keys that it owns and
- * coordinates (replica/consensus/round.ts).
+ * The Paxos ballots that this node has promised in memory only. They are used for fast-path updates (accepts without a prepare) of keys for
+ * which this node is both a replica and the coordinator (replica/consensus/round.ts).
  *
- * An in-memory promise works like a stored promise: this node refuses versions of the key below its ballot. It is released when a version
- * or stored promise with at least that ballot is on the disk. A crash loses all in-memory promises. After the restart, the node therefore
- * checks the consensus versions of all keys against the latest time that it may have promised (`formerUntilMs`).
+ * An in-memory promise works like a stored promise: this node rejects versions of the key with a lower ballot. The promise is released once
+ * a version or a stored promise with at least that ballot is on disk. A crash loses all in-memory promises. After a restart, the node
+ * therefore assumes for every key that it may have promised any ballot with a timestamp up to `formerUntilMs`.
  *
- * Two keys with one token share the later promise, which may refuse a little more than needed.
+ * Keys with the same token share one promise, with the higher of their ballots. This can only cause a few unnecessary rejections.
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { Token } from '../../core/ring/token.ts';
 
 export class OwnPromises {
-  /** Latest ballot time that an earlier incarnation of this node may have promised, in wall ms. */
+  /** Upper bound (wall ms) on the timestamps of ballots that this node may have promised in memory before it restarted. */
   formerUntilMs = 0;
   readonly #dots = new Map<number, Dot>();
 
@@ -30,7 +30,7 @@ export class OwnPromises {
     if (known === undefined || compareDots(dot, known) > 0) this.#dots.set(numberOf(token), dot);
   }
 
-  /** Releases a promise, unless its ballot is later than `dot`. */
+  /** Releases the promise for `token`, unless its ballot is higher than `dot`. */
   end(token: Token, dot: Dot): void {
     const known = this.of(token);
     if (known !== undefined && compareDots(known, dot) <= 0) this.#dots.delete(numberOf(token));

@@ -1,14 +1,14 @@
 /**
- * Merges records of keys that keep siblings. The siblings of an arriving record are joined with those of the stored record, and the result
- * is stored as an ordinary record with a later version id ("dot").
+ * Merges records of keys that keep siblings (concurrent versions). The siblings of an incoming record are joined with those of the stored
+ * record. The result is stored as an ordinary record with a later version id ("dot").
  *
- * The tombstone floor of a partition is its GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
+ * The "floor" of a partition is its tombstone GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
  *
- * If a key has stopped keeping siblings, arriving siblings are still joined with held siblings, since their replicas may not have
- * seen each other's writes. Against a plain version, the later dot wins.
+ * If a key is no longer configured to keep siblings, incoming siblings are still joined with stored siblings, since the replicas that wrote
+ * them may not have seen each other's writes. If either record is a plain version (one without siblings), the later dot wins.
  *
- * Joining has to read the held record, which may take a while. So the merges of one key wait for each other. Otherwise two of
- * them could join the same record, and one result would be lost.
+ * A join must first read the stored record, which is asynchronous. Merges of the same key are therefore serialised. Otherwise two merges
+ * could read the same stored record, and one result would be lost.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -48,7 +48,7 @@ export interface SiblingMergerOptions {
 
 export class SiblingMerger {
   readonly #options: SiblingMergerOptions;
-  /** The last merge of each key that is being merged. */
+  /** The most recently queued merge of each key that has merges in progress. */
   readonly #queues = new Map<string, Promise<unknown>>();
 
   constructor(options: SiblingMergerOptions) {
@@ -74,19 +74,19 @@ export class SiblingMerger {
     const found = await this.#heldIn(space, record, path);
     const keepsSiblings = keys.has(record);
     const isFirst = found === undefined || !holdsSiblings(found);
-    // Among plain versions, the newest wins as usual.
+    // If neither record has siblings, the newest version wins as usual.
     if (isFirst && !holdsSiblings(record)) return await appender.merge(space, record, path);
     if (isFirst && !keepsSiblings) return await appender.merge(space, this.#asJoined(record), path);
     const sinceMs = keys.plainUntilMs(record);
     const floorMs = floors.floorFor(record.token);
     const isSettled = found !== undefined && found.wallMs <= floorMs;
-    // If this node may have lost writes in the partition, its old disk may still have siblings that were deleted and purged elsewhere. The
-    // other replicas send all valid siblings from below the floor again.
+    // If this node may have lost writes in the partition, a stored record at or below the floor may hold siblings that were deleted and
+    // purged elsewhere. Ignore that record: the other replicas resend all valid siblings from below the floor.
     const isOutdated = isSettled && !floors.isVouched(partitionOf(record.token, floors.partitions));
     const held = isOutdated ? undefined : found;
     const arrived = siblingsOf(record);
     if (held !== undefined && holdsJust(held, joinStates(siblingsOf(held), arrived, sinceMs))) {
-      // Replicas that joined the same writes in another order may have other dots. All adopt the latest.
+      // Replicas that joined the same writes in a different order may have given the result different dots. All adopt the latest dot.
       const isLater = record.actor === joinedActor && compareDots(record, held) > 0;
       if (isLater && holdsJust(record, siblingsOf(held))) return await appender.merge(space, record);
       return { changed: false, held: held.version };
@@ -106,7 +106,10 @@ export class SiblingMerger {
     return await appender.merge(space, joined, keepsSiblings && path !== 'return' ? 'handoff' : path);
   }
 
-  /** Merges a hint. A joined hint keeps the time of its first write, so that the floor can't pass that write; only its counter rises. */
+  /**
+   * Merges a hint. A joined hint keeps the timestamp of its first write, so that the floor can't advance past that write. Only the counter
+   * in its dot increases.
+   */
   async #mergeHint(space: KeySpace, record: StoredRecord): Promise<MergeResult> {
     const { checksum, appender, keys } = this.#options;
     const held = await this.#heldIn(space, record, 'handoff');
@@ -121,7 +124,7 @@ export class SiblingMerger {
     return await appender.merge(space, recordOf(record.key, state, nextDot(held), checksum));
   }
 
-  /** The record in joined form, with the same time. */
+  /** Gives a record with siblings the dot of a join result: the same timestamp and counter, with `joinedActor` as the writer. */
   #asJoined(record: StoredRecord): StoredRecord {
     if (!holdsSiblings(record) || record.actor === joinedActor) return record;
     const dot = { wallMs: record.wallMs, counter: record.counter, actor: joinedActor };
@@ -129,8 +132,8 @@ export class SiblingMerger {
   }
 
   /**
-   * The held record of a key. A corrupt record can't be joined: writes of clients are refused, and a record that repairs it
-   * replaces it.
+   * Reads the stored record of a key. A corrupt record can't be joined, so a client's write fails. For a repair, the corrupt record is
+   * treated as absent and is replaced.
    */
   async #heldIn(
     space: KeySpace,
@@ -146,8 +149,8 @@ export class SiblingMerger {
   }
 
   /**
-   * Refuses a client's write that makes the siblings of a key too many or too large. Space must be left for siblings that other
-   * replicas have accepted meanwhile.
+   * Rejects a client's write if the key's siblings would exceed the count or size limit. The limits leave headroom for siblings that other
+   * replicas have accepted concurrently.
    */
   #checkRoom(joined: StoredRecord, siblings: number, held: StoredRecord | undefined): void {
     const { siblingWritersMax } = storageLimits;
@@ -173,14 +176,14 @@ function hasTree({ siblings }: SiblingState, records: readonly (StoredRecord | u
 function besideTree(): StoreError {
   return new StoreError(
     'LIMIT_EXCEEDED',
-    'this key has a large collection from before it kept siblings, which cannot have a sibling: write with the ' +
-      'ETag of the collection as X-Causal-Context, which replaces it',
+    'this key holds a large collection that was written before siblings were enabled, and a large collection cannot have siblings. ' +
+      'To replace the collection, send its ETag as X-Causal-Context',
   );
 }
 
 /**
- * Joins an arriving record with the held record. If the held record is at or below the floor, no older versions can arrive. The
- * result then need not name the versions that were replaced earlier, even if the client's context names them.
+ * Joins an incoming record with the stored record. If the stored record is at or below the floor, no older versions can arrive. The
+ * result's causal context can then omit versions that were replaced earlier, even if the client's context includes them.
  */
 function joinHeld(
   held: SiblingState,

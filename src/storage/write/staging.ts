@@ -4,8 +4,8 @@
  * A "drop" is a log entry that removes a key from this store only, such as a delivered hint. A "run" is a list of records that are already
  * encoded as consecutive log entries.
  *
- * A merge compares with the newest staged entry of its key; otherwise two writes of one key in a batch could both win. Reads skip
- * staged entries, because they could still be lost.
+ * A new write is compared with the newest staged entry of its key. Otherwise two writes to one key in the same batch could both win. Reads
+ * skip staged entries, because they could still be lost.
  */
 
 import { equalRanges } from '../../core/bytes.ts';
@@ -20,31 +20,33 @@ import type { IndexedVersion, KeySpace } from '../index/log-index.ts';
 import { rowWords } from '../index/index-row.ts';
 import type { MergeGroup, MergeWaiter } from './merge-group.ts';
 
-/** Parts of the log that hold staged entries. */
+/** The log's batching types, specialised for staged entries. */
 export type StagedBatch = Batch<StagedEntry, StagedRows>;
 export type StagedCopy = RunCopy<StagedEntry, StagedRows>;
 export type StagedCommit = GroupCommit<StagedEntry, StagedRows>;
 
 export interface StagedEntryParts {
   readonly space: KeySpace;
-  /** The record. A drop has only a key and a dot. */
+  /** The record's key and version id. A drop has no other data. */
   readonly version: IndexedVersion;
-  /** The same record, with its value; undefined for a drop. */
+  /** The full record, including its value; undefined for a drop. */
   readonly record: StoredRecord | undefined;
   readonly batch: StagedBatch;
-  /** Start of the entry, counted from the start of the batch. */
+  /** Byte offset of the entry within its batch. */
   readonly batchOffset: number;
   readonly length: number;
-  /** The replaced entry: an entry in the log, or an earlier staged entry. */
+  /** The entry that this write supersedes: either its location in the log, or an earlier staged entry. */
   readonly replaces: EntryPlace | StagedEntry | undefined;
   /** True if this entry replaces a newer version, which is allowed because that version is unreadable. */
   readonly supplants: boolean;
   readonly waiter: MergeWaiter;
-  /** Number of this write among the writes of its waiter. */
+  /** The position of this write among the writes that share `waiter`. */
   readonly waiterIndex: number;
 }
 
-/** Copies its fields from `parts`, which saves one object per write. */
+/**
+ * A log entry that is not durable yet. It copies the fields of `parts` instead of keeping a reference, which saves one object per write.
+ */
 export class StagedEntry implements StagedEntryParts {
   readonly space: KeySpace;
   readonly version: IndexedVersion;
@@ -52,12 +54,15 @@ export class StagedEntry implements StagedEntryParts {
   readonly batch: StagedBatch;
   readonly batchOffset: number;
   readonly length: number;
-  /** Cleared once this entry is in the log. Otherwise a frequently written key would keep all of its past entries in memory. */
+  /**
+   * The superseded entry. It is cleared once this entry is in the log, so that a frequently written key does not keep all its past entries
+   * in memory.
+   */
   replaces: EntryPlace | StagedEntry | undefined;
   readonly supplants: boolean;
   readonly waiter: MergeWaiter;
   readonly waiterIndex: number;
-  /** Place of the entry, once it is in the log. */
+  /** The entry's location in the log, once it has been written. */
   place: EntryPlace | undefined = undefined;
   /** The next entry in the same bucket of the staging map. */
   next: StagedEntry | undefined = undefined;
@@ -75,7 +80,10 @@ export class StagedEntry implements StagedEntryParts {
     this.waiterIndex = parts.waiterIndex;
   }
 
-  /** Place of the replaced entry. Batches settle in order, so an earlier staged entry has its place by now, or has failed. */
+  /**
+   * The log location of the superseded entry. Batches complete in order, so by now an earlier staged entry either has a location or has
+   * failed.
+   */
   get replacedPlace(): EntryPlace | undefined {
     let replaced = this.replaces;
     while (replaced instanceof StagedEntry) replaced = replaced.place ?? replaced.replaces;
@@ -87,8 +95,8 @@ export class StagedEntry implements StagedEntryParts {
 const bucketsMin = 64;
 
 /**
- * The newest staged entry of each key, in a chained hash table by token. It replaces a `Map`, whose old tables keep the garbage
- * collector busy with entries that settled long ago (see `replica/peers/call-table.ts`).
+ * The newest staged entry of each key, in a chained hash table keyed by token. A `Map` is avoided because its discarded internal tables
+ * still reference old entries, which keeps the garbage collector busy (see `replica/peers/call-table.ts`).
  */
 export class StagingMap {
   #buckets = emptyBuckets(bucketsMin);
@@ -100,7 +108,7 @@ export class StagingMap {
     return entry;
   }
 
-  /** Adds an entry, which replaces an earlier one of its key. */
+  /** Adds an entry, and removes any earlier entry for the same key. */
   put(entry: StagedEntry): void {
     const earlier = this.find(entry.space, entry.version);
     if (earlier !== undefined) this.settle(earlier);
@@ -109,7 +117,7 @@ export class StagingMap {
     this.#count++;
   }
 
-  /** Removes a settled entry, unless a later one of its key has replaced it. */
+  /** Removes an entry whose batch has completed. Does nothing if a later entry for the same key has replaced it. */
   settle(entry: StagedEntry): void {
     const bucket = this.#bucketOf(entry.version.token);
     const first = this.#buckets[bucket];
@@ -164,7 +172,7 @@ function isOf({ space, version }: StagedEntry, ofSpace: KeySpace, key: KeyBytes)
 /** Initial capacity, in rows. */
 const rowsAtFirst = 256;
 
-/** A run, its waiter, and the number of its records that have a row. */
+/** A run, its waiter, and the number of its records that are staged as rows (see `StagedRows`). */
 export interface StagedRun {
   readonly run: EntryRun;
   readonly group: MergeGroup;
@@ -172,30 +180,31 @@ export interface StagedRun {
 }
 
 /**
- * The rows (index-row.ts) of one batch. They hold the records of runs that wait for their fsync, without an
- * object for each.
+ * The staged records of one batch that came from runs. Each record is tracked as a "row" of 32-bit words (index-row.ts), which avoids an
+ * object per record.
  *
- * Words 13 and 14 of a row are the number of its run, and the record's position in that run. A key has at most one row, and only
- * while no other write of the key is staged. A further write turns the row into a `StagedEntry`, and sets its word 7 to 0.
+ * Word 13 of a row is the number of its run, and word 14 is the record's position in that run. A key has at most one row, and only while no
+ * other write to the key is staged. A second write converts the row into a `StagedEntry`, and marks the row as removed by setting word 7 to
+ * 0.
  */
 export class StagedRows {
-  /** The words of all rows, one after the other. */
+  /** All rows, stored consecutively. */
   words = new Uint32Array(rowsAtFirst * rowWords);
   /** Number of rows added, including those removed later. */
   count = 0;
   readonly #runs: StagedRun[] = [];
   batch: StagedBatch | undefined = undefined;
-  /** Row numbers by token, plus one, in an open-addressed hash table. */
+  /** An open-addressed hash table from token to row number plus one. 0 marks an empty bucket. */
   #table = new Int32Array(4 * rowsAtFirst);
 
-  /** Makes space for a row; returns the position of its words. */
+  /** Reserves space for a row, and returns its offset in `words`. */
   reserve(): number {
     const at = this.count * rowWords;
     if (at === this.words.length) this.#grow();
     return at;
   }
 
-  /** Adds the row reserved last, once its words are filled in. `index` is the record's place in the run. */
+  /** Adds the most recently reserved row, after the caller has filled it in. `index` is the record's position in the run. */
   add(at: number, { run, group }: Omit<StagedRun, 'rows'>, index: number): void {
     let last = this.#runs.at(-1);
     if (last?.run !== run) {
@@ -212,7 +221,7 @@ export class StagedRows {
     return this.#runs;
   }
 
-  /** The run of a row. */
+  /** The run to which the row at offset `at` belongs. */
   runAt(at: number): StagedRun | undefined {
     return this.#runs[this.words[at + 13] ?? 0];
   }
@@ -221,7 +230,7 @@ export class StagedRows {
     return this.runAt(at)?.run.records[this.words[at + 14] ?? 0];
   }
 
-  /** Position of the row with a token, or -1. */
+  /** Returns the offset in `words` of the row with the given token, or -1. */
   find(high: number, low: number): number {
     const table = this.#table;
     const words = this.words;
@@ -234,7 +243,7 @@ export class StagedRows {
     }
   }
 
-  /** Empties the rows for another batch. */
+  /** Removes all rows, so that this object can be reused for another batch. */
   clear(): void {
     this.#table.fill(0);
     this.count = 0;
