@@ -68,7 +68,7 @@ class Guarantees {
     }
     const status = store.status();
     assert.equal(status.doubt, 'fresh', JSON.stringify(status.quarantined));
-    for (const range of status.quarantined) assert.match(range.reason, /torn tail|remains of a write/);
+    for (const range of status.quarantined) assert.match(range.reason, /torn tail|failed write/);
   }
 }
 

@@ -1,9 +1,8 @@
 /**
- * Reads entries back from their segments, and trusts only bytes that match their checksum.
+ * Reads log entries from their segments, and verifies them against their checksums.
  *
- * Comparing keys is the one exception. If the key bytes on disk are equal, no checksum is needed, because they are not returned to
- * a client. Different bytes may be due to a flipped bit, which would turn one key into two, so the reader then verifies the whole
- * entry.
+ * Key comparison is the one exception. If the key on disk matches, the checksum is skipped, because those bytes are not returned to a
+ * client. A mismatch may be due to a flipped bit, which would make one key look like two, so the reader then verifies the whole entry.
  */
 
 import { takeBytes } from '../../core/byte-pool.ts';
@@ -18,7 +17,7 @@ import { compareTokens, tokenOf, type Token } from '../../core/ring/token.ts';
 import { entryFits, entryHeaderBytes, entryIsIntact } from './segment-format.ts';
 import type { Segment } from './segment.ts';
 
-/** Bytes of the first read for a key. Longer keys are rare and cost a second read. */
+/** Size of the first read when fetching an entry's key. Keys that do not fit are rare, and cost a second read. */
 const keyHeadBytes = 512;
 
 /** The location of an entry in the log. */
@@ -26,7 +25,7 @@ export interface EntryPlace {
   readonly segment: Segment;
   readonly offset: number;
   readonly length: number;
-  /** The index slot that pointed to this location. A search for the entry starts there, but the entry may have moved. */
+  /** The index slot that pointed to this location. Lookups try it first, but the entry may have moved to another slot since. */
   readonly slot?: number;
 }
 
@@ -43,7 +42,7 @@ export class EntryReader {
     this.#onDamage = options.onDamage;
   }
 
-  /** Compares the key of the record at a place, and verifies the entry only if the keys differ. */
+  /** Compares `key` with the key of the record at this location. Verifies the entry's checksum only if the keys differ. */
   compareKey(
     segment: Segment,
     offset: number,
@@ -74,8 +73,8 @@ export class EntryReader {
   }
 
   /**
-   * Reads the key of the record at a place; undefined if it is corrupt. The token serves as a checksum of the
-   * key, so a match needs no further check.
+   * Reads the key of the record at `place`; undefined if the entry is corrupt. If the key hashes to `token`, it needs no further
+   * verification.
    */
   keySync(place: EntryPlace, nameLength: number, token: Token): Uint8Array | undefined {
     const { segment, offset, length } = place;
@@ -91,14 +90,14 @@ export class EntryReader {
       this.#onDamage(place, errorMessageOf(error));
       return undefined;
     }
-    // The key is long or corrupt: the checksum of the whole entry decides.
+    // The key is long or corrupt, so read the whole entry and verify its checksum.
     const bytes = this.#bytesSync(place);
     return bytes === undefined ? undefined : recordAt(bytes, nameLength).key;
   }
 
   /**
-   * Reads the expiry of the record at a place. Large records are not verified, because a merge must not wait;
-   * reads that answer a client go through `record`.
+   * Reads the expiry time of the record at `place`; undefined if it is unreadable. Large records are not verified, because reading them
+   * whole would block the merge that needs the time. Client reads use `record`, which always verifies.
    */
   expirySync(place: EntryPlace, nameLength: number): number | undefined {
     const { segment, offset, length } = place;
@@ -121,8 +120,8 @@ export class EntryReader {
   }
 
   /**
-   * Reads and verifies the record at a place. Throws `RECORD_CORRUPT`, or `DISK_READ_FAILED` if the disk refuses the read. In both cases it
-   * calls `onDamage` first.
+   * Reads and verifies the record at `place`. Throws `RECORD_CORRUPT` if the checksum does not match, or `DISK_READ_FAILED` on an I/O
+   * error. In both cases it calls `onDamage` first.
    */
   async record(place: EntryPlace, nameLength: number): Promise<StoredRecord> {
     if (place.length <= storageLimits.synchronousReadBytesMax) return this.recordSync(place, nameLength);
@@ -138,8 +137,8 @@ export class EntryReader {
   }
 
   /**
-   * Like `record`, but synchronous, for entries up to `storageLimits.synchronousReadBytesMax`. The record's `source`
-   * holds this entry alone.
+   * Like `record`, but synchronous, for entries up to `storageLimits.synchronousReadBytesMax`. The returned record's `source` contains only
+   * this entry.
    */
   recordSync(place: EntryPlace, nameLength: number): StoredRecord {
     const bytes = takeBytes(place.length);
@@ -161,8 +160,8 @@ export class EntryReader {
   }
 
   /**
-   * Decodes an entry from bytes that were read together with its neighbours; undefined if its checksum fails. It reports no
-   * corruption: the caller then reads the entry alone through `record`, which reports it.
+   * Decodes an entry that was fetched in a bulk read; undefined if its checksum does not match. Does not call `onDamage`, because the
+   * caller then rereads the entry with `record`, which reports the corruption.
    */
   recordIn(bytes: Uint8Array, nameLength: number): StoredRecord | undefined {
     return this.#isIntact(bytes) ? recordAt(bytes, nameLength) : undefined;
@@ -184,7 +183,7 @@ export class EntryReader {
     return undefined;
   }
 
-  /** Whether the bytes from `start` to before `end` are one intact entry. */
+  /** Whether the bytes from `start` to `end` (exclusive) are exactly one intact entry. */
   #isIntact(bytes: Uint8Array, start = 0, end = bytes.length): boolean {
     return (
       entryFits(bytes, start, end) &&
@@ -198,7 +197,7 @@ export function corruptError(place: EntryPlace): StoreError {
   return new StoreError(
     'RECORD_CORRUPT',
     `the record at offset ${place.offset} of ${place.segment.path} does not match its checksum; ` +
-      'writing the key again, or a copy from another replica, repairs it',
+      'it will be repaired when the key is overwritten or copied from another replica',
   );
 }
 

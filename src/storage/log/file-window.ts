@@ -8,7 +8,7 @@ import type { DiskFile } from '../../ports/disk.ts';
 
 export class FileWindow {
   readonly file: DiskFile;
-  /** Length of the file when the reading began. */
+  /** Length of the file when reading began. */
   readonly size: number;
   readonly #readBytes: number;
   #bytes = new Uint8Array(0);
@@ -16,8 +16,8 @@ export class FileWindow {
   #filled = 0;
 
   /**
-   * `readBytes` is the size of one read, unless a request is larger. The work between two reads blocks the event loop, so
-   * background work uses a smaller size.
+   * `readBytes` is the minimum size of a read. Processing the bytes of one read blocks the event loop, so background tasks pass a smaller
+   * size.
    */
   constructor(file: DiskFile, size: number, readBytes: number = storageLimits.segmentReadBytes) {
     this.file = file;
@@ -25,7 +25,7 @@ export class FileWindow {
     this.#readBytes = readBytes;
   }
 
-  /** The bytes in memory: file offset `x` is at `x - start`. Valid until the next `load`. */
+  /** The buffered bytes: file offset `x` is at index `x - start`. Valid until the next `load`. */
   get bytes(): Uint8Array {
     return this.#bytes;
   }
@@ -34,7 +34,7 @@ export class FileWindow {
     return this.#start;
   }
 
-  /** File offset of the end of the bytes in memory. */
+  /** The file offset at which the buffered bytes end. */
   get end(): number {
     return this.#start + this.#filled;
   }
@@ -47,7 +47,7 @@ export class FileWindow {
   async load(offset: number, length: number): Promise<void> {
     if (this.has(offset, length)) return;
     const wanted = Math.min(Math.max(length, this.#readBytes), this.size - offset);
-    // Bytes already in memory move to the front; only the rest is read.
+    // Move the bytes that are already buffered to the front, and read only the rest.
     const kept = offset >= this.#start && offset < this.end ? this.end - offset : 0;
     const from = offset - this.#start;
     if (wanted > this.#bytes.length) {
@@ -65,7 +65,7 @@ export class FileWindow {
     if (this.#filled < length) {
       throw new StoreError(
         'DISK_READ_FAILED',
-        `${this.file.path} ends at offset ${this.end}, before the ${length} bytes at offset ${offset}`,
+        `cannot read ${length} bytes at offset ${offset}: ${this.file.path} ends at offset ${this.end}`,
       );
     }
   }

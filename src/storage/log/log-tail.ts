@@ -1,11 +1,11 @@
 /**
- * A cache of the log's tail: a copy in memory of the most recently written bytes.
+ * An in-memory cache of the log's tail, the most recently written bytes.
  *
- * Clients often read a record just after its write, and a system call for a small record costs about as much as the rest of the
- * read. One ring buffer serves all segments, at the price of one copy of each batch. Large batches are left out: they would
- * displace thousands of small entries, and for a large value one more call hardly matters.
+ * Clients often read a record just after writing it, and for a small record the system call costs about as much as the rest of the read
+ * path. All segments share one ring buffer, and each batch is copied into it once. Large batches are not cached: they would evict thousands
+ * of small entries, and one more system call hardly matters for a large value.
  *
- * Only reads of single keys use it. Scrubs, compaction, and reads after corruption must see the disk itself.
+ * Only single-key reads use the cache. Scrubs, compaction, and rereads of corrupt entries must read from the disk.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -19,7 +19,7 @@ export class LogTail {
     this.#ring = new ByteRing(capacity);
   }
 
-  /** Keeps the bytes just written to a segment at `position`: all `chunks` in order. */
+  /** Caches `chunks`, which have just been written consecutively to `segment` at `position`. */
   keep(segment: Segment, position: number, chunks: readonly Uint8Array[]): void {
     let bytes = 0;
     for (const chunk of chunks) bytes += chunk.length;
@@ -33,7 +33,7 @@ export class LogTail {
     for (const chunk of chunks) this.#ring.append(chunk);
   }
 
-  /** Copies `length` bytes of a segment from `offset` on; undefined if some of them are not in memory. */
+  /** Copies `length` bytes of a segment, starting at `offset`; undefined if some of them are not cached. */
   copy(segment: Segment, offset: number, length: number): CopiedBytes | undefined {
     if (offset < segment.tailFrom || offset + length > segment.tailTo) return undefined;
     return this.#ring.copy(segment.tailBase + offset, length);

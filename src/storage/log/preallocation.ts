@@ -1,9 +1,9 @@
 /**
- * Preallocates a growing segment by writing zeros ahead of its end.
+ * Preallocates a growing segment by writing zeros beyond its last batch.
  *
- * An fsync of a file that grows also commits the file system's journal (docs/decisions/0035-syncs-without-growth.md). So a piece of
- * zeros is written in advance, and later batches overwrite it. Large batches are left out: they would go to the disk twice for
- * little gain.
+ * An fsync of a file that has grown also commits the file system's journal (docs/decisions/0035-syncs-without-growth.md). So a chunk of
+ * zeros is written in advance, and later batches overwrite it. Large batches trigger no preallocation, since it would double the bytes
+ * written for little gain.
  */
 
 import { storageLimits } from '../storage-limits.ts';
@@ -13,13 +13,13 @@ export class Preallocation {
   readonly #file: Pick<DiskFile, 'write'>;
   readonly #zeros: Uint8Array;
   readonly #endMax: number;
-  /** End of the written bytes, including the current write. */
+  /** The offset at which the preallocated range ends, including the chunk that is being written. */
   #end: number;
-  /** The write of the current piece, and the start of that piece. */
+  /** The in-flight write of a chunk of zeros. `#from` is the offset of that chunk. */
   #underWay: Promise<void> | undefined;
   #from = 0;
 
-  /** `end` is the file's end. Each piece is as long as `zeros`, and none passes `endMax`. */
+  /** `end` is the current length of the file. Each chunk is as large as `zeros`, and no chunk extends past `endMax`. */
   constructor(options: {
     readonly file: Pick<DiskFile, 'write'>;
     readonly end: number;
@@ -33,8 +33,8 @@ export class Preallocation {
   }
 
   /**
-   * Prepares for a batch. The caller must first await the returned promise: the zeros being written overlap
-   * the batch.
+   * Call before writing a batch from `start` to `end`. Starts preallocating the next chunk if needed. Returns a promise if an in-flight
+   * write of zeros may overlap the batch; the caller must await it before writing.
    */
   beforeWrite(start: number, end: number): Promise<void> | undefined {
     const { length } = this.#zeros;
@@ -43,7 +43,7 @@ export class Preallocation {
     if (end + length / 2 <= this.#end || end + length > this.#endMax) return undefined;
     this.#from = Math.max(this.#end, end);
     this.#end = this.#from + length;
-    // If the disk is full, the next batch will notice it.
+    // Errors are ignored here. If the disk is full, the write of the next batch fails too.
     this.#underWay = this.#file.write([this.#zeros], this.#from).then(
       () => this.#ended(),
       () => this.#ended(),
@@ -51,7 +51,7 @@ export class Preallocation {
     return undefined;
   }
 
-  /** Waits for the current piece, then returns whether the file may extend past `end`. */
+  /** Waits for the in-flight write of zeros, then returns whether the file may extend past `end`. */
   async reachesBeyond(end: number): Promise<boolean> {
     await this.#underWay;
     return this.#end > end;

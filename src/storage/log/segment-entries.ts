@@ -1,7 +1,7 @@
 /**
- * Walks the entries of a sealed segment that recovery or the writer has found intact.
+ * Iterates over the entries of a sealed log segment that was intact when it was written or recovered.
  *
- * Corruption aborts the walk with `LOG_CORRUPT`, since a segment must only be rewritten from valid entries.
+ * Corruption aborts the iteration with `LOG_CORRUPT`, since a segment must only be rewritten from valid entries.
  */
 
 import { readUint32 } from '../../core/bytes.ts';
@@ -25,7 +25,7 @@ import type { Segment } from './segment.ts';
 
 /** A batch, or part of a large batch; valid until the next part is requested. */
 export interface SegmentPart {
-  /** Number of entries in the whole log before these. */
+  /** The log sequence number of the first entry: the number of entries that precede it in the whole log. */
   readonly sequence: number;
   readonly bytes: Uint8Array;
   /** Position of `bytes` in the file. */
@@ -39,16 +39,16 @@ export interface SegmentWalk {
 }
 
 /**
- * Yields all entries in log order, and pauses between portions so that clients need not wait. Sets `segment.damaged` if the segment is
- * corrupt.
+ * Yields all entries in log order. Lets the event loop run between parts, so that client requests are not delayed. Sets `segment.damaged`
+ * if the segment is corrupt.
  */
 export function segmentParts(segment: Segment, options: SegmentWalk): AsyncGenerator<SegmentPart> {
   return marking(segment, walk(segment, options));
 }
 
 /**
- * Walks only the entries at these ascending offsets, and verifies each separately. Their exact log sequence numbers are unknown: the
- * reported numbers ascend too, and never exceed the true numbers.
+ * Yields only the entries at `offsets`, which must be ascending, and verifies each entry separately. Their exact log sequence numbers are
+ * unknown, so the reported numbers are ascending lower bounds.
  */
 export function segmentPartsAt(
   segment: Segment,
@@ -160,6 +160,6 @@ function corrupt(segment: Segment, offset: number, what: 'batch' | 'entry' = 'ba
   return new StoreError(
     'LOG_CORRUPT',
     `the ${what} at offset ${offset} of ${segment.path} does not match its checksum; ` +
-      'the segment is kept as it is, and its records are repaired from the other replicas as they are read',
+      'the segment is left unchanged, and corrupt records are repaired from other replicas when they are read',
   );
 }

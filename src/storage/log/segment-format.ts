@@ -1,36 +1,37 @@
 /**
- * The bytes of a log segment, big-endian. Pure: encoding and structure only.
+ * The on-disk format of a log segment. Integers are big-endian. This module only encodes and decodes; it does no I/O.
  *
  *   segment  0  u32  magic "MDSG"
  *            4  u16  format, 1
- *            6  u16  1 when the file was another segment before, else zero
+ *            6  u16  1 if the file was recycled from an older segment, else 0
  *            8  u32  first segment id covered
- *           12  u32  last segment id covered; equals the first until compaction joins segments
+ *           12  u32  last segment id covered; equals the first until compaction merges segments
  *           16  u32  generation, 1 when written by a commit, higher when written by a compaction
- *           20  u32  batch mark, random
- *           24  u48  sequence at which the segment starts
+ *           20  u32  batch mark: a random number that starts every batch of this segment
+ *           24  u48  sequence number at which the segment starts
  *           30  u16  zero
  *           32  u32  CRC-32 of bytes 0 to 31
  *           36       batches
  *   batch    0  u32  batch mark of the segment
  *            4  u32  payload bytes
  *            8  u32  number of entries
- *           12  u48  sequence: entries ever appended to the log before this batch
+ *           12  u48  sequence number: count of entries ever appended to the log before this batch
  *           18  u16  zero
  *           20  u32  CRC-32 of bytes 0 to 19 and the payload
  *           24       payload: entries
  *   entry    0  u32  length of the whole entry
  *            4  u32  CRC-32 of the entry from offset 8
- *            8  u8   kind: 1 record, 2 drop
- *            9  u8   length of the space name
- *           10       space name (empty: own records; `.claims`; a tree, for its pages; else the node a hint is for),
- *                    payload
+ *            8  u8   kind: 1 record, 2 drop (removes a key from this store only)
+ *            9  u8   length of the key space name
+ *           10       key space name, followed by the payload
  *   record payload   an encoded record (core/record/record.ts)
  *   drop payload     u16 key length, key, u48 wall milliseconds, u16 counter, u8 actor length, actor
  *
- * Each segment has a random mark, so bytes inside a client's value can't pass for a batch when recovery looks
- * for the next good one. The sequence counts entries, so a gap between two batches or segments gives the
- * number of acknowledged entries that are missing.
+ * The key space name is empty for the records that this node stores as a replica. It is `.claims` for Paxos promises, the name of the tree
+ * for B+tree pages, and the id of the target node for hints.
+ *
+ * The batch mark is random so that recovery, when it searches for the next valid batch, cannot mistake bytes inside a client's value for a
+ * batch. Sequence numbers count entries, so a gap between two batches or segments shows how many acknowledged entries are missing.
  */
 
 import {
@@ -50,7 +51,7 @@ export { entryHeaderBytes, recordKind } from '../../core/record/entry-run.ts';
 export const segmentHeaderBytes = 36;
 export const batchHeaderBytes = 24;
 export const dropKind = 2;
-/** Generation of a segment written by commits, not by a compaction. */
+/** The generation of a segment that has never been compacted. */
 export const firstGeneration = 1;
 
 const segmentMagic = 0x4d445347;
@@ -62,7 +63,7 @@ export interface SegmentHeader {
   readonly generation: number;
   readonly batchMark: number;
   readonly sequence: number;
-  /** Whether the file belonged to another segment before. Its old bytes may remain wherever nothing was written since. */
+  /** Whether the file was recycled from an older segment. Old bytes may remain wherever they have not been overwritten. */
   readonly isReused: boolean;
 }
 
@@ -74,10 +75,10 @@ export interface BatchHeader {
   readonly checksum: number;
 }
 
-/** One entry, located in the bytes that it was read from. */
+/** A parsed entry header, with offsets into the buffer from which it was read. */
 export interface EntryView {
   readonly kind: number;
-  /** Start of the entry in those bytes. */
+  /** Offset of the entry in the buffer. */
   readonly start: number;
   readonly length: number;
   readonly spaceName: string;
@@ -119,7 +120,7 @@ export function decodeSegmentHeader(bytes: Uint8Array, checksum: Checksum): Segm
   };
 }
 
-/** Fills in a batch header without its checksum, which covers the payload too. */
+/** Writes a batch header except for the checksum, which also covers the payload. */
 export function writeBatchHeader(
   bytes: Uint8Array,
   offset: number,
@@ -155,7 +156,7 @@ export function batchChecksum(
   return checksum(bytes, headerChecksum, payloadStart, payloadStart + payloadBytes);
 }
 
-/** Whether the lengths in an entry's head fit between `offset` and `end`. */
+/** Whether the entry at `offset` has consistent lengths and does not extend past `end`. */
 export function entryFits(bytes: Uint8Array, offset: number, end: number): boolean {
   if (offset + entryHeaderBytes > end) return false;
   const length = readUint32(bytes, offset);
@@ -168,7 +169,7 @@ export function entryIsIntact(bytes: Uint8Array, offset: number, checksum: Check
   return readUint32(bytes, offset + 4) === checksum(bytes, 0, offset + 8, offset + length);
 }
 
-/** Reads the head of an entry; the caller has checked its lengths with `entryFits`. */
+/** Reads an entry header; the caller has checked its lengths with `entryFits`. */
 export function readEntry(bytes: Uint8Array, offset: number): EntryView {
   const nameLength = bytes[offset + 9] ?? 0;
   const nameStart = offset + entryHeaderBytes;
@@ -181,7 +182,7 @@ export function readEntry(bytes: Uint8Array, offset: number): EntryView {
   };
 }
 
-/** Writes the head of an entry without its checksum; returns the start of the payload. */
+/** Writes an entry header except for the checksum, and returns the offset of the payload. */
 export function writeEntryHead(
   bytes: Uint8Array,
   offset: number,
@@ -194,7 +195,7 @@ export function writeEntryHead(
   return offset + entryHeaderBytes + head.spaceName.length;
 }
 
-/** The payload of a drop. */
+/** Encodes the payload of a drop entry. */
 export function encodeDrop(drop: Drop): Uint8Array {
   const { key, dot } = drop;
   const bytes = new Uint8Array(11 + key.length + dot.actor.length);
@@ -209,7 +210,7 @@ export function encodeDrop(drop: Drop): Uint8Array {
   return bytes;
 }
 
-/** Reads the payload of a drop; undefined if its lengths don't add up. */
+/** Decodes the payload of a drop entry; undefined if its lengths are inconsistent. */
 export function decodeDrop(payload: Uint8Array): Drop | undefined {
   if (payload.length < 11) return undefined;
   const keyLength = readUint16(payload, 0);
@@ -227,7 +228,7 @@ export function decodeDrop(payload: Uint8Array): Drop | undefined {
   };
 }
 
-/** The bytes of an ASCII text, such as a node id. */
+/** Encodes an ASCII string, such as a node id. */
 export function asciiBytes(text: string): Uint8Array {
   return Uint8Array.from(text, (character) => character.charCodeAt(0) & 0x7f);
 }

@@ -1,13 +1,12 @@
 /**
- * Names of the log's files: `log/<first id>-<last id>.<generation>.seg`.
+ * The file names of log segments: `log/<first id>-<last id>.<generation>.seg`.
  *
- * The name repeats the ids and the generation of the header. So recovery knows the files of the log and their order before it
- * reads any of them.
+ * The name repeats the ids and the generation from the segment header, so recovery can list and order the segments without reading them.
  */
 
 export const logDirectory = 'log';
 
-/** The ids of the segments that a file covers, and the number of times they were rewritten. */
+/** The range of segment ids that a file covers, and its generation, which increases with each compaction. */
 export interface SegmentName {
   readonly firstId: number;
   readonly lastId: number;

@@ -1,15 +1,15 @@
 /**
- * Reads a segment batch by batch and decides which bytes to trust.
+ * Scans a log segment batch by batch, and separates valid data from corruption and torn writes.
  *
  * The batch mark is a random number that identifies a segment and starts each of its batches. A "sequence" is a log sequence number: the
  * count of entries appended before a given point.
  *
- * A batch is valid if its mark, sequence and checksum are correct. After a bad batch the scan looks for the next good batch, and
- * reports the bytes between as corrupt. Entries in between are still recovered if their own checksum is correct, unless the file
- * was reused: then they may be remains of its earlier segment.
+ * A batch is valid if its mark, sequence and checksum are correct. After an invalid batch, the scan searches for the next valid batch and
+ * reports the bytes in between as corrupt. Entries in that range are still recovered if their own checksum is correct. The exception is a
+ * recycled file, where they could be left over from the file's previous segment.
  *
- * Bytes after the last good batch are a torn tail, from a write that was never acknowledged. They count as corruption if a later
- * segment or its sequence shows that more was acknowledged.
+ * Bytes after the last valid batch are normally a torn tail, from a write that was never acknowledged. They are treated as corruption if a
+ * later segment shows that they may have been acknowledged.
  */
 
 import { readUint32 } from '../../core/bytes.ts';
@@ -29,22 +29,22 @@ import {
 export interface SegmentScanOptions {
   readonly window: FileWindow;
   readonly checksum: Checksum;
-  /** Expected offset of the first batch, and the lowest sequence it may have. */
+  /** The expected offset of the first batch. `sequence` is the lowest sequence that this batch may have. */
   readonly offset: number;
   readonly sequence: number;
-  /** Undefined if the segment's header is corrupt; then any consistent batch counts. */
+  /** The segment's batch mark. Undefined if the segment header is corrupt; the scan then adopts the mark of the first consistent batch. */
   readonly batchMark: number | undefined;
-  /** Whether the file belonged to another segment before, whose remains may be outside good batches; undefined if unknown. */
+  /** Whether the file was recycled, so that bytes outside valid batches may belong to an older segment; undefined if unknown. */
   readonly isReused: boolean | undefined;
-  /** Whether the sequences have gaps, as in a compacted segment. */
+  /** Whether gaps in the sequence are expected, as in a compacted segment. */
   readonly hasGaps: boolean;
-  /** Sequence at the start of the next segment; undefined for the last one, or if unknown. */
+  /** The sequence at which the next segment starts; undefined if it is unknown or there is no next segment. */
   readonly nextSequence: number | undefined;
-  /** False if a later segment has content. Then everything in this one was either acknowledged or abandoned. */
+  /** False if a later segment contains data. In that case, every write to this segment was either acknowledged or abandoned. */
   readonly isLast: boolean;
-  /** Called for each good entry, which starts at `entry.start` in `bytes` and at `offset` in the file. */
+  /** Called for each valid entry, which starts at `entry.start` in `bytes` and at `offset` in the file. */
   readonly onEntry: (entry: EntryView, bytes: Uint8Array, offset: number) => void;
-  /** Called for each corrupt range, and for each gap in the sequence, which has no bytes. */
+  /** Called for each corrupt range. A gap in the sequence is reported as a range of zero bytes. */
   readonly onDamage: (damage: ScanDamage) => Promise<void>;
 }
 
@@ -52,20 +52,20 @@ interface ScanDamage {
   readonly offset: number;
   readonly bytes: number;
   readonly reason: string;
-  /** Whether the range certainly held nothing acknowledged. */
+  /** True if the range is known to contain no acknowledged write. */
   readonly isTornTail: boolean;
 }
 
 export interface SegmentScanResult {
-  /** End of the last good batch. */
+  /** The offset at which the last valid batch ends. */
   readonly end: number;
-  /** Sequence after the last good batch. */
+  /** The sequence after the last valid batch. */
   readonly sequence: number;
   /** Whether acknowledged entries are missing. */
   readonly hasLost: boolean;
   /** Whether there is corruption before `end`. */
   readonly isDamaged: boolean;
-  /** Whether the last batch was empty, as at the end of a compaction's file. */
+  /** Whether the last batch was empty. Compaction ends its output file with an empty batch. */
   readonly endsEmpty: boolean;
   readonly batchMark: number | undefined;
 }
@@ -123,11 +123,15 @@ class SegmentScan {
     };
   }
 
-  /** Delivers the entries of a good batch. */
+  /** Passes the entries of a valid batch to `onEntry`, and advances past the batch. */
   async #take(batch: FoundBatch): Promise<void> {
     const { header, offset } = batch;
     if (header.sequence > this.#sequence && !this.#options.hasGaps) {
-      await this.#report(offset, 0, `${header.sequence - this.#sequence} entries before it are missing`);
+      await this.#report(
+        offset,
+        0,
+        `${header.sequence - this.#sequence} entries are missing before this offset`,
+      );
       this.#hasLost = true;
     }
     this.#mark = header.batchMark;
@@ -144,9 +148,7 @@ class SegmentScan {
     this.#endsEmpty = header.entries === 0;
   }
 
-  /**
-   * Reads the header of a good batch and loads the whole batch into the window; undefined if there is none.
-   */
+  /** Loads the batch at `offset` into the window and returns its header; undefined if no valid batch starts there. */
   async #batchAt(offset: number): Promise<BatchHeader | undefined> {
     const window = this.#window;
     if (offset + batchHeaderBytes > window.size) return undefined;
@@ -169,12 +171,12 @@ class SegmentScan {
       (this.#mark === undefined || header.batchMark === this.#mark) &&
       header.sequence >= this.#sequence &&
       offset + batchHeaderBytes + header.payloadBytes <= this.#window.size &&
-      // An entry has at least ten bytes, so the payload limits a wrong count.
+      // An entry has at least ten bytes, so the payload size bounds the entry count.
       header.entries * 10 <= header.payloadBytes
     );
   }
 
-  /** The first good batch from an offset on. */
+  /** Finds the first valid batch at or after offset `from`. */
   async #find(from: number): Promise<FoundBatch | undefined> {
     const window = this.#window;
     let offset = from;
@@ -182,7 +184,7 @@ class SegmentScan {
       if (!window.has(offset, batchHeaderBytes)) await window.load(offset, batchHeaderBytes);
       if (this.#mark !== undefined) {
         const at = window.bytes.indexOf(this.#mark >>> 24, offset - window.start);
-        // The last bytes of the buffer may come from an earlier read; `load` renews them.
+        // Ignore matches beyond `window.end`: that part of the buffer holds stale bytes from an earlier read.
         const found = at < 0 ? window.end : Math.min(window.start + at, window.end);
         if (found + batchHeaderBytes > window.end && found > offset) {
           offset = found;
@@ -198,7 +200,7 @@ class SegmentScan {
     return undefined;
   }
 
-  /** Handles the end of the file after the last good batch. */
+  /** Handles the bytes between the last valid batch and the end of the file. */
   async #tail(): Promise<void> {
     const { isLast, nextSequence, hasGaps, isReused } = this.#options;
     const { size } = this.#window;
@@ -211,7 +213,7 @@ class SegmentScan {
     if (bytes === 0) return;
     const reason = isLast
       ? 'torn tail: the last batch was not completely written'
-      : 'remains of a write that failed and was not acknowledged';
+      : 'leftover bytes from a failed write that was never acknowledged';
     await this.#options.onDamage({
       offset: this.#offset,
       bytes,
@@ -220,7 +222,7 @@ class SegmentScan {
     });
   }
 
-  /** Length of a torn last batch, taken from its header; 0 if the file's former content follows instead. */
+  /** The length of a torn last batch in a recycled file, according to its header; 0 if the remaining bytes are the file's old content. */
   async #begunBytes(): Promise<number> {
     const { size } = this.#window;
     const rest = size - this.#offset;
@@ -231,8 +233,8 @@ class SegmentScan {
   }
 
   /**
-   * Recovers the intact entries from here to `end`. `endSequence` is the sequence there, if known, and gives the expected number of
-   * entries.
+   * Recovers the intact entries between the current offset and `end`. `endSequence`, if known, is the sequence at `end`, and determines how
+   * many entries to expect.
    */
   async #salvage(end: number, endSequence: number | undefined): Promise<void> {
     const from = this.#offset;
@@ -273,8 +275,8 @@ class SegmentScan {
   }
 
   /**
-   * End of a corrupt batch. The length in its header counts only if another batch starts there; otherwise the batch reaches to
-   * `end`.
+   * The offset at which a corrupt batch ends. The length in its header is trusted only if it leads to the start of another batch. Otherwise
+   * the batch is assumed to extend to `end`.
    */
   #damagedBatchEnd(offset: number, end: number): number {
     if (offset + batchHeaderBytes > end) return end;

@@ -1,11 +1,11 @@
 /**
- * Detects a slow disk, for example a disk that is about to fail or has other heavy users.
+ * Detects a slow disk, for example one that is failing or is under heavy load from other processes.
  *
- * A disk is slow after several recent slow writes in a row, or as soon as a single write is stuck.
+ * A disk counts as slow after several recent slow writes in a row, or as soon as a single write stalls.
  */
 
 const slowFromMs = 500;
-/** Number of consecutive slow writes that make a disk slow. */
+/** Number of consecutive slow writes after which the disk counts as slow. */
 const slowInRow = 5;
 const stuckFromMs = 5_000;
 const forgottenAfterMs = 60_000;
@@ -19,7 +19,7 @@ export class SlowCommits {
     this.#beganAtMs = nowMs;
   }
 
-  /** Returns the duration of the write. */
+  /** Records that the write has finished, and returns its duration in milliseconds. */
   end(nowMs: number): number {
     const tookMs = nowMs - (this.#beganAtMs ?? nowMs);
     this.#beganAtMs = undefined;
@@ -28,7 +28,7 @@ export class SlowCommits {
     return tookMs;
   }
 
-  /** Current duration of a write; undefined while the disk is fast. */
+  /** If the disk is slow, the duration of the stalled write or of the latest slow write; otherwise undefined. */
   slowMs(nowMs: number): number | undefined {
     const underWayMs = nowMs - (this.#beganAtMs ?? nowMs);
     if (underWayMs >= stuckFromMs) return underWayMs;

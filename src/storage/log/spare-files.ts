@@ -1,12 +1,13 @@
 /**
- * Recycles the files of dead segments: new segments overwrite them.
+ * Recycles the files of obsolete log segments as "spare files", which new segments overwrite.
  *
- * An fsync of a file that grows also commits the file system's journal, for its new length and blocks. An fsync of overwritten
- * bytes sends only those bytes to the disk. PostgreSQL and RocksDB reuse their logs for the same reason
+ * An fsync of a file that has grown also commits the file system's journal, to record the new length and blocks. An fsync after an
+ * overwrite flushes only the data. PostgreSQL and RocksDB recycle their log files for the same reason
  * (docs/decisions/0035-syncs-without-growth.md).
  *
- * The old content remains after the new bytes, and after a power cut perhaps between them. So a file gets the name of a segment only once
- * its new header is durable. The header has a new random batch mark, by which a scan tells new batches from old batches.
+ * A recycled file still has old content after the new batches and, after a power loss, possibly between them. So the file is renamed to a
+ * segment name only once its new header is durable. The header contains a new random number (the batch mark) that starts every new batch,
+ * so a scan can distinguish new batches from old ones.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -19,7 +20,7 @@ import type { Segment } from './segment.ts';
 
 const suffix = '.spare';
 
-/** Takes over the spare files of an earlier start. */
+/** Adopts the spare files left by a previous run. */
 export async function findSpares(options: {
   readonly disk: Disk;
   readonly observer: Observer;
@@ -29,7 +30,7 @@ export async function findSpares(options: {
   const { disk, observer, durability, segmentBytesMax = storageLimits.segmentBytesDefault } = options;
   const entries = await disk.list(logDirectory);
   const paths = entries.flatMap(({ name }) => (name.endsWith(suffix) ? [`${logDirectory}/${name}`] : []));
-  // Without an fsync for every write, spare files gain hardly anything.
+  // Spare files bring almost no benefit unless every write is fsynced.
   const countMax = durability.mode === 'always' ? storageLimits.spareFilesMax : 0;
   for (const path of paths.splice(countMax)) await disk.remove(path);
   return new SpareFiles({ disk, observer, paths, countMax, bytesMin: segmentBytesMax / 2 });
@@ -40,7 +41,7 @@ interface SpareFilesOptions {
   readonly observer: Observer;
   readonly paths: readonly string[];
   readonly countMax: number;
-  /** Shorter files are not worth keeping. */
+  /** Minimum size of a file that is worth keeping as a spare. */
   readonly bytesMin: number;
 }
 
@@ -67,14 +68,14 @@ export class SpareFiles {
       if (isWanted && (await this.#rename(segment.path))) kept.push(segment.path + suffix);
       else await disk.remove(segment.path);
     }
-    // The rename must be durable before the file is overwritten: a power cut could bring back the old name.
+    // The rename must be durable before the file is overwritten, or a power loss could restore the old name on the new content.
     if (segments.length > 0) await disk.syncDirectory(logDirectory);
     this.#paths.push(...kept);
   }
 
   /**
-   * Opens a spare file as the new segment `path`, with `header` durable at its start; undefined if there is
-   * none. The new name is durable once the caller has fsynced the folder.
+   * Turns a spare file into the new segment `path`, with `header` durably written at its start. Returns undefined if no spare file is
+   * usable. The new name is durable only once the caller has fsynced the directory.
    */
   async take(path: string, header: Uint8Array): Promise<DiskFile | undefined> {
     const { disk, observer } = this.#options;
@@ -88,15 +89,20 @@ export class SpareFiles {
         }
       } catch (error) {
         const fields = { file: spare, error: errorMessageOf(error) };
-        observer.log('warn', 'log.spare-failed', `${spare} cannot be reused; it is removed`, fields);
+        observer.log(
+          'warn',
+          'log.spare-failed',
+          `cannot reuse the spare log file ${spare}; deleting it`,
+          fields,
+        );
       }
-      // The next start removes a leftover.
+      // If the removal fails, the file is found again at the next startup.
       await disk.remove(spare).catch(() => undefined);
     }
     return undefined;
   }
 
-  /** Runs `work` without spare files on the disk, and keeps none of the files that it frees. */
+  /** Deletes all spare files, then runs `work`. Segment files that `work` frees are deleted instead of being kept as spares. */
   async without(work: () => Promise<void>): Promise<void> {
     this.#keepsNone = true;
     try {
@@ -107,14 +113,17 @@ export class SpareFiles {
     }
   }
 
-  /** Deletes the spare files to free space on a full disk, as far as possible. Returns whether there were any. */
+  /** Deletes all spare files, ignoring errors, to free space on a full disk. Returns whether there were any. */
   async removeAll(): Promise<boolean> {
     const paths = this.#paths.splice(0);
     for (const path of paths) await this.#options.disk.remove(path).catch(() => undefined);
     return paths.length > 0;
   }
 
-  /** Returns false if the rename fails. The next start finds a file that was renamed by an earlier attempt. */
+  /**
+   * Renames a segment file to a spare file; false if that fails. If an earlier attempt has already renamed the file, the spare is found at
+   * the next startup.
+   */
   async #rename(path: string): Promise<boolean> {
     try {
       await this.#options.disk.rename(path, path + suffix);
@@ -124,7 +133,7 @@ export class SpareFiles {
     }
   }
 
-  /** Writes the header. Returns false if the file has another hard link, such as in a backup. */
+  /** Writes and fsyncs the header. Returns false, without writing, if the file has another hard link, for example from a backup. */
   async #prepare(path: string, header: Uint8Array): Promise<boolean> {
     const file = await this.#options.disk.open(path, 'readwrite');
     try {

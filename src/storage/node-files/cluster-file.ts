@@ -1,24 +1,24 @@
 /**
- * `cluster.json`: the facts about its cluster that a node must know after a restart.
+ * `cluster.json`: the cluster state that a node must remember across restarts.
  *
- * - The last cluster record chosen by consensus. While the nodes file determines the members, only its other fields are kept (`head`).
- * - The node's Paxos vote on the next record. A forgotten vote could lead to two records of one version.
- * - The partitions for which the node can vouch, if its store has lost nothing. A change of owners assigns it new partitions,
- *   whose records are on other nodes. It vouches for them only once it has fetched these records, even after a restart.
- * - Whether the node has left the cluster. Then it must not start again on this disk, which lacks all later writes.
+ * The cluster record is the versioned membership and settings on which the members agree by Paxos. A node "vouches" for a partition if it
+ * has lost no acknowledged write there, so that its "not found" is authoritative. The file holds:
  *
- * All of this changes atomically, since the cluster record determines the partitions for which the node vouches.
+ * - The latest agreed cluster record. While the membership still follows the nodes file, the record is stored without its members (`head`).
+ * - The node's Paxos vote on the next record. If a vote were lost, two different records could be chosen for the same version.
+ * - The partitions for which the node vouches, provided that its store has lost no data. When ownership changes, the node gets new
+ *   partitions whose data is still on other nodes. It must not vouch for them until it has fetched that data, even across a restart.
+ * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
+ *
+ * These fields are updated atomically, since the cluster record determines the partitions for which the node vouches.
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{"vouched":"0-84,90","record":{…},"promised":{…},"ballot":{…},"accepted":{…}}}
  *   {"format":2,"crc":"<8 hex digits>","state":{"vouched":"0-255","head":{"version":2,"level":2}}}
  *   {"format":5,"crc":"<8 hex digits>","state":{"vouched":"0-255","head":{"version":2,"id":"<32 hex digits>","level":5}}}
  *
- * The format is the cluster's compatibility level (`core/ring/cluster-level.ts`): a release that doesn't support it refuses the
- * whole data directory, and changes nothing. `crc` is the CRC-32 of the state as it is written. compat(0.1.0): that release kept
- * only the partitions, in `vouched-partitions.json`, from which they are read.
- *
- * The cluster record is the versioned membership and settings on which the members agree. A node "vouches" for a partition if it has lost
- * no acknowledged write there, so that its "not found" is authoritative.
+ * `format` is the cluster's compatibility level (`core/ring/cluster-level.ts`). A release that doesn't support that level refuses to open
+ * the data directory, and leaves it unchanged. `crc` is the CRC-32 of the serialised state. compat(0.1.0): that release stored only the
+ * partitions, in `vouched-partitions.json`. That file is read if `cluster.json` does not exist.
  */
 
 import type { Ballot, Vote } from '../../core/ring/ballot.ts';
@@ -51,22 +51,22 @@ const clusterFile: SealedFile = {
 
 export interface ClusterState {
   readonly vouched: ReadonlySet<number>;
-  /** Undefined while the members are still those of the nodes file. */
+  /** The cluster record; undefined while the membership still follows the nodes file. */
   readonly record?: ClusterRecord | undefined;
-  /** The fields chosen by consensus while the membership still follows the nodes file. */
+  /** The cluster record without its members, stored instead of `record` while the membership still follows the nodes file. */
   readonly head?: RecordHead | undefined;
   readonly vote?: Vote | undefined;
-  /** Why this node is no longer a member; undefined for a member. */
+  /** The reason why this node is no longer a member; undefined while it is a member. */
   readonly gone?: string | undefined;
 }
 
 export class ClusterFile {
   readonly #disk: Disk;
   #state: ClusterState | undefined;
-  /** The saved content, which makes it possible to skip saves without a change. */
+  /** The most recently saved content, used to skip saves that would change nothing. */
   #saved = '';
   #saving: Promise<void> = Promise.resolve();
-  /** The file was corrupt, so a vote may be lost. */
+  /** Whether the file was corrupt when opened, in which case a Paxos vote may have been lost. */
   readonly isDamaged: boolean;
 
   private constructor(disk: Disk, state: ClusterState | undefined, isDamaged: boolean) {
@@ -75,7 +75,7 @@ export class ClusterFile {
     this.isDamaged = isDamaged;
   }
 
-  /** Throws `FORMAT_UNSUPPORTED` if a later release has written the file, and disk errors. */
+  /** Throws `FORMAT_UNSUPPORTED` if the file has the format of a newer release. Disk errors are rethrown. */
   static async open(disk: Disk): Promise<ClusterFile> {
     try {
       const content = await readSealed(disk, clusterFile);
@@ -91,13 +91,16 @@ export class ClusterFile {
     }
   }
 
-  /** Undefined in a new data directory. After corruption the node vouches for nothing, so all partitions are compared again. */
+  /**
+   * The saved state; undefined in a new data directory. If the file was corrupt, the node vouches for no partition, so all partitions are
+   * compared with the other replicas again.
+   */
   get state(): ClusterState | undefined {
     return this.#state;
   }
 
   /**
-   * Replaces the state; durable when it resolves. Concurrent calls are saved one after the other, and each `change` gets the result
+   * Replaces the state, and resolves once the new state is durable. Concurrent calls are serialised, and each `change` receives the result
    * of the previous call.
    */
   update(change: (state: ClusterState) => ClusterState): Promise<void> {
@@ -121,7 +124,7 @@ export function clusterIdIn(state: ClusterState | undefined): string | undefined
   return (state?.record ?? state?.head)?.id;
 }
 
-/** The fields of `ClusterState` in which a cluster record is saved. */
+/** Converts a cluster record to the fields of `ClusterState` that store it. */
 export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'head'> {
   if (!record.followsFile) return { record };
   const { version, id, level, settings } = record;
@@ -136,7 +139,10 @@ export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'h
   };
 }
 
-/** The file format is the highest compatibility level that the node uses or has voted for, so that a release without it can't start. */
+/**
+ * The file format is the highest compatibility level that the node uses or has voted for. This prevents a release that does not support the
+ * level from starting.
+ */
 function formatOf({ record, head, vote }: ClusterState): number {
   const levels = [record, head, vote?.accepted?.record].map((part) => part?.level ?? firstLevel);
   return Math.max(...levels);
@@ -158,7 +164,7 @@ function contentOf({ vouched, record, head, vote, gone }: ClusterState): string 
 }
 
 function parse(content: string): ClusterState {
-  // The checksum is right, so `contentOf` has written this content.
+  // The checksum matches, so `contentOf` produced this content and the cast is safe.
   const { vouched, record, head, promised, ballot, accepted, gone } = JSON.parse(content) as {
     readonly vouched: string;
     readonly record?: unknown;
@@ -189,7 +195,7 @@ async function readFormer(disk: Disk): Promise<ClusterState | undefined> {
   return { vouched: partitionsIn(ranges) };
 }
 
-/** Reads `0-84,90`. */
+/** Parses a list of ranges such as `0-84,90`. */
 function partitionsIn(ranges: string): ReadonlySet<number> {
   const partitions = new Set<number>();
   for (const range of ranges.split(',').filter((part) => part !== '')) {

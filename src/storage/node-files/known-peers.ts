@@ -1,30 +1,32 @@
 /**
- * `known-peers.json`: the latest known incarnation (`life`) of every other member, and the last known length of its log. With
- * these, a node detects a peer that restarts on an empty disk or on an old copy of its disk.
+ * `known-peers.json`: the latest known incarnation (`life`) of every other member, and the last known length of its log. A node uses them
+ * to detect a peer that restarts on an empty disk or on an old copy of its disk.
  *
- * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `remember` before the first
- * frame. A peer acknowledges writes over such connections only, or after other nodes have done so. So a node that relies on an
- * acknowledgement remembers the incarnation that sent it, even after a crash, and notices when the peer's disk comes back without
- * that incarnation. If incarnations were saved in the background, both nodes could lose power before the save, and the peer's old
- * disk would go unnoticed.
+ * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `remember` before the first frame.
+ * A peer acknowledges a write only over such a connection, or after other nodes have acknowledged it. So a node that relies on an
+ * acknowledgement remembers the incarnation that sent it, even after a crash, and notices if the peer returns with a disk that predates
+ * that incarnation. If incarnations were saved in the background, both nodes could lose power before the save, and the peer's old disk
+ * would go unnoticed.
  *
- * This costs one small file write for each start of a peer, outside the request path. An incarnation that is already saved delays
- * no connection. If the file can't be written, the connection still opens and a warning is logged: a full disk here must not cut
- * this node off from restarted peers.
+ * This costs one small file write each time a peer starts, outside the request path. A connection is not delayed if the incarnation is
+ * already saved. If the file can't be written, the connection still opens and a warning is logged, because a full local disk must not
+ * isolate this node from restarted peers.
  *
- * The length of a log changes all the time, so it is exact only in memory. It is saved in the background, at most every
- * `knownPeersSaveMs`. The exact length is used at once: it was durable at the peer before the peer reported it, so a shorter log
- * proves a rollback. A crash here loses only the last seconds, so this node may then accept an old copy of the peer's disk that
- * lacks no more than those seconds.
+ * A peer's log length changes constantly, so the latest value is held in memory and saved in the background, at most once every
+ * `knownPeersSaveMs`. The in-memory value is used immediately: the peer reports only durable lengths, so a shorter log proves a rollback.
+ * If this node crashes, it forgets the last few seconds of growth. It may then accept a copy of the peer's disk that is out of date by at
+ * most those few seconds.
  *
- * A node that was removed from the nodes file misses all later writes, including deletes. So it is "marked": its log is recorded as longer
- * than any real log. If it is added again, it is treated like a node with a rolled-back disk, and must resync under a new actor id. If this
- * file is corrupt, that is reported and the file is reset: this node then merely detects fewer old disks.
+ * A node that was removed from the nodes file misses all later writes, including deletes. So it is marked as removed, by recording a log
+ * length greater than that of any real log. If it is added again, it is treated like a node with a rolled-back disk, and must resync under
+ * a new writer id (actor).
+ *
+ * If this file is corrupt, the node logs an error and resets it. The only consequence is that a rolled-back disk may go undetected.
  *
  *   {"format":2,"crc":"<8 hex digits>","peers":[["n2",7,523897276,"k3f9xa",0,81233],…]}
  *
- * Fields of a peer: id, incarnation, life, generation, first incarnation of the generation, entries of its
- * log (sealed-file.ts).
+ * The fields of a peer are: node id, incarnation, random id of that incarnation, disk generation, first incarnation of that generation, and
+ * number of log entries. See sealed-file.ts for the envelope.
  */
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
@@ -59,12 +61,12 @@ export class KnownPeers {
   readonly #disk: Disk;
   readonly #observer: Observer;
   readonly #newest: Map<NodeId, LoggedLife>;
-  /** The content of the file. */
+  /** The incarnations that are currently saved in the file. */
   #durable: ReadonlyMap<NodeId, LoggedLife>;
   #saving: Promise<void> = Promise.resolve();
-  /** A save that has not begun. It will include all incarnations remembered until then. */
+  /** A queued save that has not started yet. It will include every incarnation that is recorded before it starts. */
   #nextSave: Promise<void> | undefined;
-  /** When the last save began that was triggered by the growth of a peer's log. */
+  /** When the growth of a peer's log last triggered a save. */
   #logsSavedMs = Number.NEGATIVE_INFINITY;
   #isUnsaved = false;
 
@@ -75,12 +77,12 @@ export class KnownPeers {
     this.#durable = lives;
   }
 
-  /** Reads the known incarnations, and marks the peers that are no longer `members`. Throws if the disk can't be read. */
+  /** Loads the known incarnations, and marks the peers that are no longer in `members` as removed. Throws if the disk can't be read. */
   static async open(options: {
     readonly disk: Disk;
     readonly members: readonly NodeId[];
     readonly observer: Observer;
-    /** Called with former members before they are marked. If it throws, the start is refused. */
+    /** Called with the former members before they are marked as removed. It may throw to abort startup. */
     readonly onGone?: (peers: readonly NodeId[]) => void;
   }): Promise<KnownPeers> {
     const { disk, members, observer, onGone } = options;
@@ -95,8 +97,8 @@ export class KnownPeers {
   }
 
   /**
-   * Marks former members, and forgets the oldest of them beyond the maximum cluster size. Returns whether any was marked. The next
-   * new incarnation saves the file; a restart before that marks them again.
+   * Marks former members as removed, and returns whether any were newly marked. Keeps at most `limits.membersMax` former members,
+   * discarding the oldest. The change is persisted by the next save; if the node restarts before then, `open` marks them again.
    */
   setMembers(members: readonly NodeId[]): boolean {
     const gone = [...this.#newest].filter(([id]) => !members.includes(id));
@@ -108,7 +110,7 @@ export class KnownPeers {
     return unmarked.length > 0;
   }
 
-  /** Former members that are not marked yet. */
+  /** Former members that are not yet marked as removed. */
   #unmarked(members: readonly NodeId[]): [NodeId, LoggedLife][] {
     return [...this.#newest].filter(([id, { log }]) => !members.includes(id) && log.entries < logEntriesMax);
   }
@@ -119,8 +121,8 @@ export class KnownPeers {
   }
 
   /**
-   * Remembers the incarnation of a peer, unless a later incarnation is known. Returns undefined if it is saved already; otherwise a
-   * `Promise` that resolves after the save, or after its failure was reported.
+   * Records the incarnation of a peer, unless a later incarnation is known. Returns undefined if it is already saved. Otherwise returns a
+   * `Promise` that resolves once the save has succeeded or its failure has been logged.
    */
   remember(peer: NodeId, life: LoggedLife): Promise<void> | undefined {
     const newest = this.#newest.get(peer);
@@ -132,7 +134,10 @@ export class KnownPeers {
     return this.#saveSoon();
   }
 
-  /** Remembers the length of a peer's log. Other incarnations of the peer and shorter lengths are ignored. */
+  /**
+   * Records the length of a peer's log. Ignores a length that is shorter than the known one, or that comes from another incarnation of the
+   * peer.
+   */
   logReached(peer: PeerIdentity, entries: number, nowMs: number): void {
     const newest = this.#newest.get(peer.id);
     if (newest === undefined || !isSameLife(newest, peer)) return;
@@ -144,7 +149,7 @@ export class KnownPeers {
     void this.#saveSoon();
   }
 
-  /** Saves the log lengths that are not on disk yet. Never rejects: a failure is reported. */
+  /** Saves the log lengths that are not on disk yet. Never rejects; a failure is logged. */
   async close(): Promise<void> {
     const isSaved = (peer: NodeId, { log }: LoggedLife): boolean =>
       this.#durable.get(peer)?.log.entries === log.entries;
@@ -157,7 +162,7 @@ export class KnownPeers {
     return this.#nextSave;
   }
 
-  /** Never rejects. */
+  /** Writes the file. Never rejects; a failure is logged. */
   async #save(): Promise<void> {
     this.#nextSave = undefined;
     const lives = new Map(this.#newest);
@@ -181,7 +186,7 @@ export class KnownPeers {
 async function load(disk: Disk, observer: Observer): Promise<readonly PeerRow[]> {
   try {
     const content = await readSealed(disk, knownPeersFile);
-    // The checksum is right, so `contentOf` has written this content.
+    // The checksum matches, so `contentOf` produced this content and the cast is safe.
     return content === undefined ? [] : (JSON.parse(content) as readonly PeerRow[]);
   } catch (error) {
     if (!(error instanceof DamagedContent)) throw error;

@@ -1,13 +1,12 @@
 /**
- * `node-state.json`: the identity and clock that a node must know before it talks to others, in one small
- * file.
+ * `node-state.json`: a small file with the identity and clock state that a node needs before it contacts its peers.
  *
- * It binds the data directory to one node of one cluster, and holds the values that must never go backwards: the incarnation and the upper
- * bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the folder), so a crash leaves the
- * old or the new content. A corrupt file is reported as an error, and never treated as a first start: a node without its identity could
- * issue the same version id twice.
+ * The file binds the data directory to one node of one cluster. It also holds the values that must never go backwards: the incarnation and
+ * the upper bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the directory), so a
+ * crash leaves either the old or the new content. A corrupt file is an error and is never treated as a first start, because a node that has
+ * lost its identity could issue the same version id twice.
  *
- *   {"format":1,"crc":"<8 hex digits>","state":{…}}      see sealed-file.ts
+ * The format is `{"format":1,"crc":"<8 hex digits>","state":{…}}`; see sealed-file.ts.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -22,17 +21,20 @@ export interface NodeState {
   readonly nodeId: NodeId;
   readonly clusterName: string;
   readonly partitions: number;
-  /** Random name of this data directory, chosen at its creation. It is part of the actor id in the versions that this node writes. */
+  /**
+   * A random id that is chosen when the data directory is created. It is part of the writer id (actor) in every version that this node
+   * writes.
+   */
   readonly generation: string;
-  /** First incarnation of the generation, if peers knew an earlier one; 0 for the first generation. */
+  /** The incarnation with which this generation began, if it replaced an earlier generation; otherwise 0. */
   readonly generationSince: number;
-  /** Counts the starts of the node on this data directory. */
+  /** The number of times that the node has started with this data directory. */
   readonly incarnation: number;
-  /** The clock has never passed this time, and begins here after a restart. */
+  /** An upper bound on every time that the node's clock has issued. After a restart, the clock resumes from this time. */
   readonly clockBoundWallMs: number;
-  /** Upper bound of the ballots that were promised in memory, see `Store.promise`; 0 if there was no promise. */
+  /** An upper bound on the Paxos ballots that were promised only in memory (see `Store.promise`); 0 if there were none. */
   readonly promisedUntilWallMs: number;
-  /** The latest reading that a majority of the clocks has confirmed; absent before compatibility level 5. */
+  /** The latest time that has been confirmed by the clocks of a majority of nodes; absent before compatibility level 5. */
   readonly confirmedWallMs?: number;
 }
 
@@ -60,19 +62,22 @@ export async function loadNodeState(disk: Disk): Promise<NodeState | undefined> 
   }
 }
 
-/** Replaces the state; durable when it resolves. */
+/** Replaces the state, and resolves once the new state is durable. */
 export async function saveNodeState(disk: Disk, state: NodeState): Promise<void> {
   await writeSealed(disk, nodeStateFile, stateText(state));
 }
 
-/** Six lower-case letters and digits. */
+/** Returns a random generation id of six lower-case letters and digits. */
 export function newGeneration(random: Random): string {
   return Array.from({ length: 6 }, () =>
     generationAlphabet.charAt(random.below(generationAlphabet.length)),
   ).join('');
 }
 
-/** Begins a new generation with the next incarnation, so that peers stop comparing the log with the earlier one. */
+/**
+ * Starts a new generation from the next incarnation on, so that peers stop comparing this node's log length with that of the previous
+ * generation.
+ */
 export async function beginGeneration(disk: Disk, random: Random): Promise<void> {
   const state = await loadNodeState(disk);
   if (state === undefined) return;
@@ -83,15 +88,15 @@ export async function beginGeneration(disk: Disk, random: Random): Promise<void>
 type OptionalField = 'generationSince' | 'promisedUntilWallMs';
 
 function parseState(content: string): NodeState {
-  // The checksum is right, so `stateText` has written this content.
+  // The checksum matches, so `stateText` produced this content and the cast is safe.
   const state = JSON.parse(content) as Omit<NodeState, OptionalField> & Partial<NodeState>;
   const { generationSince = 0, promisedUntilWallMs = 0 } = state;
   return { ...state, generationSince, promisedUntilWallMs };
 }
 
 /**
- * compat(0.1.0): that release computes the checksum over the fields in this order, without the fields that
- * are 0 at the start.
+ * Serialises the state. compat(0.1.0): that release computes the checksum over the fields in this order, so the order is fixed, and
+ * optional fields are omitted while they are 0.
  */
 function stateText(state: NodeState): string {
   return JSON.stringify({
@@ -111,6 +116,6 @@ function damaged(what: string): StoreError {
   return new StoreError(
     'LOG_CORRUPT',
     `${nodeStatePath} is corrupt: ${what}. Restore it from a backup, or move the whole data ` +
-      'directory away and start empty: the other replicas then refill this node.',
+      'directory aside and start with an empty one. The node then recovers its data from the other replicas.',
   );
 }

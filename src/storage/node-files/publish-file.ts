@@ -1,16 +1,13 @@
 /**
- * Replaces a file atomically: write under a temporary name, fsync, rename, and fsync the folder.
+ * Replaces a file atomically: write under a temporary name, fsync, rename, and fsync the directory.
  *
- * After a crash at any instant the path holds the old content or the new one, never a mixture.
+ * After a crash at any point, the path holds either the old or the new content, never a mixture.
  */
 
 import type { Disk, DiskFile } from '../../ports/disk.ts';
 import { withReserve } from './reserve.ts';
 
-/**
- * Writes a file under a temporary name, and puts it in its place once it is durable. After a failure it
- * removes the temporary file, if the disk allows.
- */
+/** Writes a temporary file, and renames it to `path` once it is durable. On failure, tries to remove the temporary file. */
 export async function publishFile(
   disk: Disk,
   path: string,
@@ -27,14 +24,14 @@ export async function publishFile(
     }
     await disk.rename(temporaryPath, path);
   } catch (error) {
-    // The first failure is reported. The next attempt overwrites leftovers.
+    // Ignore a failed cleanup so that the original error is thrown. The next attempt overwrites any leftover file.
     await disk.remove(temporaryPath).catch(() => undefined);
     throw error;
   }
   await disk.syncDirectory(path.slice(0, Math.max(0, path.lastIndexOf('/'))));
 }
 
-/** Publishes a small, vital file: on a full disk it uses the reserve. */
+/** Atomically replaces a small file that the node needs in order to run. If the disk is full, uses the reserved space (reserve.ts). */
 export function publishVitalFile(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   return withReserve(disk, () => publishFile(disk, path, (file) => file.write([content], 0)));
 }

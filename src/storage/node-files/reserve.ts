@@ -1,10 +1,10 @@
 /**
- * `reserve`: a file of zeros that reserves disk space for a node's small, vital files, such as `node-state.json`. So the node can
+ * `reserve`: a file of zeros that reserves disk space for a node's small, essential files, such as `node-state.json`. It lets the node
  * start and serve reads even on a completely full disk.
  *
- * If writing such a file finds the disk full, the reserve is deleted to make room. Replacing a file frees its former blocks, so the reserve
- * can usually be re-created afterwards. But the log may take that space first, for example after a crash at that moment. The next write
- * then borrows from the log's own reserve.
+ * If a write to an essential file fails because the disk is full, the reserve is deleted and the write is retried. Replacing a file frees
+ * its old blocks, so the reserve can usually be re-created afterwards. But the log may use up that space first, for example if the node
+ * crashes before re-creating the reserve. The next write then borrows space from the log's separate reserve.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -13,10 +13,12 @@ import { cutLogReserve } from '../log/log-reserve.ts';
 import { storageLimits } from '../storage-limits.ts';
 
 const reservePath = 'reserve';
-/** The log needs its reserve to free space, so as little as possible is borrowed. */
+/**
+ * Bytes first borrowed from the log's reserve; doubled on each retry. It is small because the log needs its reserve to reclaim disk space.
+ */
 const borrowedBytesMin = 256;
 
-/** Runs `write`; if the disk is full, runs it again without the reserve. */
+/** Runs `write`. If the disk is full, deletes the reserve file and retries. */
 export async function withReserve(disk: Disk, write: () => Promise<void>): Promise<void> {
   if ((await fullDiskError(write)) === undefined) return;
   await disk.remove(reservePath);
@@ -42,7 +44,7 @@ async function fullDiskError(write: () => Promise<void>): Promise<Error | undefi
   }
 }
 
-/** Creates the reserve, as far as the disk has space. Never rejects. */
+/** Creates or refills the reserve file, as far as free disk space allows. Never rejects. */
 export async function keepReserve(disk: Disk): Promise<void> {
   const { reserveBytes } = storageLimits;
   try {
@@ -54,6 +56,6 @@ export async function keepReserve(disk: Disk): Promise<void> {
       await file.close();
     }
   } catch {
-    // A failing disk is reported by the next write that matters.
+    // Best effort: if the disk is failing, the next essential write reports the error.
   }
 }

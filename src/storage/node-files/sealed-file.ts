@@ -1,7 +1,7 @@
 /**
- * Small JSON state files of a node, replaced atomically. A checksum over the text of their content reveals corruption:
+ * Small JSON state files of a node. They are replaced atomically, and a checksum of their content detects corruption:
  *
- *   {"format":1,"crc":"<8 hex digits>","state":…}
+ * `{"format":1,"crc":"<8 hex digits>","state":…}`
  */
 
 import { crc32 } from '../../core/crc32.ts';
@@ -11,17 +11,17 @@ import { publishVitalFile } from './publish-file.ts';
 export interface SealedFile {
   readonly path: string;
   readonly format: number;
-  /** Earliest format with the same content; only the current format by default. */
+  /** The oldest format that can be read. Defaults to `format`. */
   readonly formatMin?: number;
-  /** The name of the field with the content. */
+  /** The name of the JSON field that holds the content. */
   readonly field: 'state' | 'peers';
-  /** Longer files are rejected. */
+  /** Maximum file size; a larger file is treated as corrupt. */
   readonly bytesMax: number;
 }
 
-/** The file is corrupt or has an unsupported format. The message is worded to follow the name of the file. */
+/** Thrown if a file is corrupt or has an unsupported format. The message has no subject: the caller prepends the file name. */
 export class DamagedContent extends Error {
-  /** The format of the file, if another release wrote it. */
+  /** The file's format number if that format is unsupported; undefined if the file is corrupt. */
   readonly format: number | undefined;
 
   constructor(message: string, format?: number) {
@@ -30,7 +30,9 @@ export class DamagedContent extends Error {
   }
 }
 
-/** The content as JSON text; undefined if there is no file. Throws `DamagedContent` and disk errors. */
+/**
+ * Reads and verifies a file, and returns its content as JSON text; undefined if it doesn't exist. Throws `DamagedContent` or a disk error.
+ */
 export async function readSealed(disk: Disk, sealed: SealedFile): Promise<string | undefined> {
   const text = await readText(disk, sealed.path, sealed.bytesMax);
   if (text === undefined) return undefined;
@@ -47,7 +49,7 @@ export async function readSealed(disk: Disk, sealed: SealedFile): Promise<string
   return content;
 }
 
-/** Replaces the file; durable when it resolves. */
+/** Replaces the file, and resolves once the new content is durable. */
 export async function writeSealed(
   disk: Disk,
   { path, format, field }: SealedFile,
@@ -63,7 +65,7 @@ export async function readText(disk: Disk, path: string, bytesMax: number): Prom
   const file = await disk.open(path, 'read');
   try {
     const length = await file.size();
-    if (length > bytesMax) throw new DamagedContent(`has ${length} bytes`);
+    if (length > bytesMax) throw new DamagedContent(`is too large (${length} bytes)`);
     const bytes = new Uint8Array(length);
     return new TextDecoder().decode(bytes.subarray(0, await file.read(bytes, 0)));
   } finally {
@@ -71,7 +73,7 @@ export async function readText(disk: Disk, path: string, bytesMax: number): Prom
   }
 }
 
-/** Eight hexadecimal digits. */
+/** The CRC-32 of a string, as eight hexadecimal digits. */
 export function checksumText(text: string): string {
   return crc32(new TextEncoder().encode(text)).toString(16).padStart(8, '0');
 }

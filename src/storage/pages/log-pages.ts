@@ -23,7 +23,7 @@ export interface LogPagesOptions {
   readonly reader: LogReader;
   readonly tree: Pick<TreeReader, 'readTokens'>;
   readonly clock: Pick<Clock, 'nextTurn'>;
-  /** Throws once the store accepts no more writes. */
+  /** Returns the log appender. Throws if the store no longer accepts writes. */
   readonly appender: () => Pick<Appender, 'addPages'>;
 }
 
@@ -40,8 +40,8 @@ export class LogPages implements PageStore {
     if (space === undefined) return false;
     const token = tokenOf(name);
     const table = space.table(token);
-    // Two names with the same token and timestamp are very rare, so no key is read to distinguish them. If a page is missing
-    // because of that, the next reader fetches it.
+    // Two page names very rarely share both token and timestamp, so the name is not read from disk to rule that out. If a false positive
+    // leaves a page missing, the next read of that page fetches it from another replica.
     const [wallMs, counter] = [readUint48(name, 0), readUint16(name, 6)];
     for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
       const isOfVersion = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
@@ -54,7 +54,7 @@ export class LogPages implements PageStore {
     const space = this.#options.index.trees.get(tree);
     if (space === undefined) return undefined;
     const found = this.#options.reader.get(space, name, tokenOf(name));
-    // By now an unreadable page is marked as corrupt.
+    // A failed read has already marked the page as corrupt, so the error can be ignored.
     return found instanceof Promise ? found.catch(() => undefined) : found;
   }
 
@@ -76,7 +76,7 @@ export class LogPages implements PageStore {
         next = token;
         break;
       }
-      // Only a consensus version can be a tree.
+      // Only a version that was written through Paxos can be the root of a tree.
       if (table.isAgreedAt(slot) && !table.isTombstoneAt(slot)) tokens.push(token);
     }
     const { records, rest } = await this.#options.tree.readTokens(tokens, storageLimits.hintReadBytesMax);
@@ -112,7 +112,7 @@ export class LogPages implements PageStore {
     const kept = new Set<number>();
     for (const name of live) kept.add(numberOf(tokenOf(name)));
     let forgotten = 0;
-    // Slots move as pages come and go, so the walk continues at a token.
+    // Slots move when pages are added or removed, so the scan resumes from a token instead of a slot number.
     let from: Token | undefined = { high: 0, low: 0 };
     while (from !== undefined) {
       const found = this.#othersFrom(space, from, kept);
@@ -124,7 +124,7 @@ export class LogPages implements PageStore {
     return forgotten;
   }
 
-  /** The tokens of pages to be forgotten among the next slots, and the token at which to continue. */
+  /** Scans a limited number of slots, starting at `from`. Returns the tokens that are not in `kept`, and the token at which to resume. */
   #othersFrom(
     space: KeySpace,
     from: Token,
@@ -153,7 +153,7 @@ export class LogPages implements PageStore {
   }
 }
 
-/** A token as a number of 53 bits. If two are equal, a dead page stays a little longer. */
+/** Truncates a token to 53 bits, so that it fits in a number. A collision only delays the deletion of a dead page. */
 function numberOf({ high, low }: Token): number {
   return high * 2 ** 21 + (low >>> 11);
 }

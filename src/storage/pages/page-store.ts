@@ -1,8 +1,8 @@
 /**
- * The store's interface for the B+tree pages of large values (core/pages/page-tree.ts). Each tree has a key space of its own.
+ * The store's interface for the B+tree pages of large values (core/pages/page-tree.ts). Each tree has its own key space.
  *
- * Pages are immutable, so a store only adds and deletes them. Like records, they survive restarts and compactions, and are part of backups.
- * Unlike records, they are excluded from Merkle hashes, and are deleted without tombstones.
+ * Pages are immutable, so a store only adds and deletes them. Like records, they survive restarts and compactions, and are included in
+ * backups. Unlike records, they are excluded from Merkle hashes, and are deleted without tombstones.
  */
 
 import type { MaybePromise } from '../../core/maybe-promise.ts';
@@ -28,11 +28,13 @@ export interface RootPage {
 export interface PageStore {
   /** Whether a page is in the index and not known to be corrupt. */
   has(tree: TreeName, name: PageName): boolean;
-  /** The verified record of a page; undefined if it is missing or unreadable. Returned synchronously where possible. Never rejects. */
+  /**
+   * Reads and verifies a page's record; undefined if it is missing or unreadable. Returns synchronously where possible, and never rejects.
+   */
   get(tree: TreeName, name: PageName): MaybePromise<StoredRecord | undefined>;
   /**
-   * Stores a batch of entries that contains only pages. Durable when it resolves. Rejects like `Store.merge`; the first pages may be stored
-   * even then.
+   * Stores a batch of log entries, all of which must be pages, and resolves once they are durable. Rejects with the same errors as
+   * `Store.merge`; some of the pages may have been stored even then.
    */
   put(run: EntryRun): Promise<void>;
   /**
@@ -42,11 +44,13 @@ export interface PageStore {
   roots(partition: number, from: Token | undefined): Promise<RootPage>;
   /** All trees with pages in this store. */
   held(): readonly HeldTree[];
-  /** A string that changes whenever the version under a tree's key changes or is found corrupt. Reads the index only. */
+  /**
+   * A fingerprint that changes whenever the record that owns the tree gets a new version or is found to be corrupt. Reads only the index.
+   */
   keyState(tree: TreeName): string;
   /**
-   * Deletes a tree's pages, except those in `live` and those written by versions after `until`. Returns the number of deleted pages. A
-   * restart may bring them back, which is harmless.
+   * Deletes a tree's pages, except for pages that are in `live` or were written by a version later than `until`. Returns the number of
+   * deleted pages. Deleted pages may reappear after a restart, which is harmless.
    */
   forget(tree: TreeName, keep: { readonly live: Iterable<PageName>; readonly until: Dot }): Promise<number>;
 }

@@ -1,8 +1,9 @@
 /**
- * Reads single keys and hints. It reads only entries to which the index points, which are durable, and verifies them.
+ * Reads the records of single keys, and hints, from the log. It reads only entries that the index points to, which are always durable, and
+ * verifies their checksums.
  *
- * Before a read waits for the disk, it notes all places that it may need, because slots may move. It also pins the segments,
- * because compaction may replace them.
+ * Before a read waits for the disk, it copies all the log locations that it may need, because index slots may move in the meantime. It also
+ * pins the segments, because compaction may replace them.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -23,7 +24,7 @@ import type { PartitionIndex } from '../index/partition-index.ts';
 import { rememberedRecord } from './remembered-record.ts';
 import type { OldestHint } from '../store.ts';
 
-/** Copied to a constant, since every read uses it. */
+/** Cached in a constant because it is on the hot path of every read. */
 const { synchronousReadBytesMax } = storageLimits;
 
 export class LogReader {
@@ -49,7 +50,10 @@ export class LogReader {
     this.#tail = options.tail;
   }
 
-  /** The record under a key. Rejects if an entry of its token is unreadable, since "not found" might be wrong. */
+  /**
+   * Reads the record of a key. Rejects if the key is not found but an entry with the same token (key hash) is unreadable, since that entry
+   * might belong to the key.
+   */
   get(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<StoredRecord | undefined> {
     try {
       return this.#get(space, key, token);
@@ -101,12 +105,12 @@ export class LogReader {
     return undefined;
   }
 
-  /** Retries an unreadable key. If the read succeeds, the key counts as intact again. */
+  /** Rereads an unreadable key in the background. If the read succeeds, the entry is no longer marked as corrupt. */
   lookAgain(space: KeySpace, { key, token }: StoredRecord): void {
     this.#getAgain(space, key, token).catch(() => undefined);
   }
 
-  /** Whether the entry at a place is readable but wrong; false if the disk refuses the read. */
+  /** Whether the entry at `place` fails its checksum. Returns false on an I/O error. */
   async isCorrupt(space: KeySpace, token: Token, place: EntryPlace): Promise<boolean> {
     this.#hasDamage = true;
     place.segment.pin();
@@ -121,8 +125,8 @@ export class LogReader {
   }
 
   /**
-   * The digest of a key, for merging. Rejects with `RECORD_CORRUPT` if it can't be read. An entry marked as corrupt is read again:
-   * otherwise a single disk failure would block the key's digest until a client reads the whole record.
+   * The digest of a key's version, for merging. Rejects with `RECORD_CORRUPT` if it can't be read. An entry that is marked as corrupt is
+   * read again. Otherwise, one transient disk error would make the digest unavailable until a client read the whole record.
    */
   digest(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<VersionDigest | undefined> {
     try {
@@ -136,7 +140,7 @@ export class LogReader {
     }
   }
 
-  /** Fingerprints of the versions under many tokens, from the index alone. */
+  /** Returns the version fingerprints for many tokens, using only the index. */
   fingerprints(space: KeySpace, tokens: readonly number[]): Fingerprints {
     const found = Fingerprints.of(tokens.length / tokenWords);
     for (let at = 0; at < tokens.length; at += tokenWords) {
@@ -150,7 +154,7 @@ export class LogReader {
     return found;
   }
 
-  /** The first slot of a token, from this slot on, whose version is not evicted; -1 if there is none. */
+  /** Skips evicted versions: returns `first` or the next slot with the same token whose version is not evicted; -1 if there is none. */
   #shown(space: KeySpace, table: PartitionIndex, first: number): number {
     let slot = first;
     while (slot >= 0 && space.isOwn && this.#index.isGoneAt(table, slot)) slot = table.findNext(slot);
@@ -162,8 +166,8 @@ export class LogReader {
   }
 
   /**
-   * Reads some hints for a target, from the start of a token range. A corrupt hint can't be delivered and would block the hints
-   * after it, so it is forgotten. Anti-entropy repairs its key.
+   * Reads up to `limit` hints for a target node, from the start of a token range. A corrupt hint is discarded, because it can't be
+   * delivered and would block later hints. Anti-entropy repairs its key instead.
    */
   async hints(
     target: NodeId,
@@ -178,7 +182,7 @@ export class LogReader {
     return await this.#recordsOf(this.#index.storedPromises, limit, allTokens);
   }
 
-  /** Reads the records of a space that has a single table. */
+  /** Reads up to `limit` records from a key space that has a single index table. */
   async #recordsOf(space: KeySpace, limit: number, range: TokenRange): Promise<readonly StoredRecord[]> {
     const [table] = space.tables;
     if (table === undefined) return [];
@@ -215,7 +219,7 @@ export class LogReader {
     return records;
   }
 
-  /** The newest version of a key among the hints for all targets, or for one. */
+  /** The newest version of a key among the hints for `target`, or among all hints if `target` is omitted. */
   async findHinted(key: Uint8Array, token: Token, target?: NodeId): Promise<StoredRecord | undefined> {
     let newest: StoredRecord | undefined;
     for (const [holder, space] of [...this.#index.hints]) {
@@ -227,7 +231,7 @@ export class LogReader {
     return newest;
   }
 
-  /** The hint with the earliest timestamp for each target. */
+  /** The timestamp of the oldest hint for each target node. */
   oldestHints(): readonly OldestHint[] {
     const oldest: OldestHint[] = [];
     for (const [target, { tables }] of this.#index.hints) {
@@ -254,7 +258,7 @@ export class LogReader {
     return this.#index.placeOf(table, slot);
   }
 
-  /** The record of a slot from memory, if it was written lately and no entry was ever unreadable. */
+  /** Reads a slot's record from the in-memory log tail; undefined if it is not cached there or the cache is bypassed. */
   #fromMemory(space: KeySpace, key: Uint8Array, token: Token, slot: number): StoredRecord | undefined {
     const table = space.table(token);
     // After any corruption, reads bypass the in-memory tail.
@@ -280,7 +284,10 @@ export class LogReader {
     }
   }
 
-  /** Reads and verifies the record at a place; throws like `get`. The caller has pinned the segment. */
+  /**
+   * Reads and verifies the record at `place`. If it is unreadable, marks it as corrupt and rejects. The caller must have pinned the
+   * segment.
+   */
   async recordAt(space: KeySpace, token: Token, place: EntryPlace): Promise<StoredRecord> {
     try {
       const record = await this.#reader.record(place, space.nameBytes.length);

@@ -1,9 +1,9 @@
 /**
- * Reads many records at once, in disk order, with neighbours in one read.
+ * Reads many records in disk order, and coalesces nearby records into a single read.
  *
- * Records of neighbouring tokens may be anywhere in the log, so each would cost a system call of its own. Sorting them by position makes
- * the reads sequential. After a bulk load, or an earlier transfer in token order, all requested records are contiguous, and a few large
- * reads fetch them.
+ * Records with adjacent tokens (key hashes) may be anywhere in the log, so each would need its own system call. Sorting them by position
+ * makes the reads sequential. If the records were written by a bulk load or a transfer in token order, they are contiguous, and a few large
+ * reads fetch them all.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -16,7 +16,7 @@ import type { LogReader } from './log-reader.ts';
 import { isLater } from '../log/segment.ts';
 import type { KeySpace } from '../index/log-index.ts';
 
-/** An entry and its token in the index. */
+/** The location of a log entry, and its token in the index. */
 export interface PlacedToken {
   readonly token: Token;
   readonly place: EntryPlace;
@@ -38,12 +38,15 @@ export class PlaceReader {
     this.#clock = options.clock;
   }
 
-  /** The verified records at these places, in the given order. Unreadable ones are left out and marked as corrupt. */
+  /**
+   * Reads and verifies the records at these locations, and returns them in the given order. Unreadable records are omitted and marked as
+   * corrupt.
+   */
   async read(space: KeySpace, places: readonly PlacedToken[]): Promise<readonly StoredRecord[]> {
     return (await this.readEach(space, places)).filter((record) => record !== undefined);
   }
 
-  /** Like `read`, with undefined for each unreadable record. */
+  /** Like `read`, but returns undefined in place of each unreadable record. */
   async readEach(
     space: KeySpace,
     places: readonly PlacedToken[],
@@ -92,7 +95,7 @@ export class PlaceReader {
   }
 }
 
-/** All bytes from the first entry of a run to its last; undefined if the disk refuses the read. */
+/** Reads the whole byte range that a run of entries spans; undefined on an I/O error or a short read. */
 function readTogether(run: readonly Wanted[]): Uint8Array | undefined {
   const first = run[0];
   const last = run.at(-1);
@@ -102,12 +105,12 @@ function readTogether(run: readonly Wanted[]): Uint8Array | undefined {
   try {
     return segment.file.readSync(bytes, offset) === bytes.length ? bytes : undefined;
   } catch {
-    // Each entry is then read alone, which finds the unreadable ones.
+    // The caller falls back to reading each entry separately, which identifies the unreadable entries.
     return undefined;
   }
 }
 
-/** Groups entries in log order into runs that are close enough for a single read. */
+/** Sorts entries by log position, and groups them into runs whose entries are close enough together for a single read. */
 function* runsOf(places: readonly PlacedToken[]): Generator<readonly Wanted[]> {
   const sorted = places
     .map((placed, number) => ({ ...placed, number }))

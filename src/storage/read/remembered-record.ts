@@ -1,8 +1,8 @@
 /**
- * Checks a copy of an entry from the log tail in memory.
+ * Validates a log entry that was copied from the in-memory cache of the log's tail.
  *
- * It must have the right key, since two keys may share a token. Its length, timestamp, counter and checksum must match the index slot, and
- * the record must pass checksum verification. If a copy is wrong, the caller reads the disk.
+ * The entry must have the requested key, since two keys may share a token (key hash). Its length, timestamp, counter and checksum must
+ * match the index slot, and the record must pass checksum verification. If any check fails, the caller reads the entry from disk.
  */
 
 import { readUint32 } from '../../core/bytes.ts';
@@ -49,7 +49,7 @@ function decoded(bytes: Uint8Array, start: number, end: number, token: Token): S
   }
 }
 
-/** Whether a slot and a record of its key have the same version. */
+/** Whether a record has the same version as the index slot of its key. */
 function holdsVersionOf(record: StoredRecord, table: PartitionIndex, slot: number): boolean {
   return (
     record.checksum === table.checksumAt(slot) &&

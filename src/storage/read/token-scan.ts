@@ -1,9 +1,9 @@
 /**
- * Scans the records that this node stores as a replica, in token order, one page of results at a time.
+ * Scans the records that this node stores as a replica, in token (key hash) order, one page of results at a time.
  *
- * The index is in token order, so a page is a walk over it, and only the keys are read from disk. A cursor is the last token with
- * the number of its keys already passed. Keys of one token keep their order while the store is open, and new keys are added after
- * them.
+ * The index is sorted by token, so a scan iterates over the index and reads only the keys from disk. A cursor consists of the last token
+ * visited and the number of keys with that token that have been visited. This works because keys that share a token keep their order while
+ * the store is open, and a new key is added after them.
  */
 
 import { badRequest, errorCodeOf } from '../../core/errors.ts';
@@ -18,7 +18,7 @@ import type { ScanCursor, ScanEntry, ScanPage } from '../store.ts';
 
 interface Position {
   readonly token: Token;
-  /** Number of keys with this token that were passed already. */
+  /** Number of keys with this token that have already been visited. */
   readonly passed: number;
 }
 
@@ -28,7 +28,7 @@ export interface ScanOptions {
   readonly limit: number;
 }
 
-/** Reads one page. Unreadable entries are left out; they have been reported as corruption. */
+/** Reads one page. Unreadable entries are omitted, and reported separately as corruption. */
 export function scanPage(index: LogIndex, reader: EntryReader, options: ScanOptions): ScanPage {
   const { tables } = index.own;
   const limit = Math.max(1, Math.min(options.limit, storageLimits.scanPageMax));

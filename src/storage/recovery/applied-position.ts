@@ -1,23 +1,23 @@
-/** The end of the part of the log that is in the index. */
+/** Tracks how much of the log has been applied to the index. */
 
 import { firstGeneration } from '../log/segment-format.ts';
 import type { SegmentName } from '../log/segment-name.ts';
 
-/** A position in the log; the index holds everything before it. */
+/** A position in the log. Every entry before it has been applied to the index. */
 export interface AppliedPosition {
-  /** First id of the segment. */
+  /** The segment's `firstId`. */
   readonly segmentId: number;
   readonly offset: number;
-  /** Number of entries in the whole log before it. */
+  /** The log sequence number: the count of entries in the whole log before this position. */
   readonly sequence: number;
 }
 
-/** Start of the replay of a whole log. */
+/** The position from which the whole log is replayed. */
 export const startOfLog: AppliedPosition = { segmentId: 0, offset: 0, sequence: 0 };
 
 /**
- * Whether a whole segment is before a position. This includes a compacted segment that starts with the segment of the position,
- * because only finished segments are compacted.
+ * Whether a segment lies entirely before a position. This is also true for a compacted segment whose `firstId` is the position's segment,
+ * because only sealed segments are compacted.
  */
 export function isBefore(segment: SegmentName, position: AppliedPosition): boolean {
   const isCompacted = segment.generation > firstGeneration;
