@@ -1,9 +1,10 @@
 /**
- * A set-associative cache of the keys of recent entries, so that most lookups need not read a key from the log to compare it.
+ * A set-associative cache of the keys of recent log entries, so that most lookups need not read a key from the log to compare it.
  *
- * Distinct keys may have equal tokens. But a version id (timestamp and actor) identifies one write, and that write has one key. So a cached
- * key belongs to every index slot with the same token and version. It stays valid until a new key in its set overwrites it. The cache is
- * bounded and outside the heap, like `replica/arrival-memory.ts`. Long keys are not cached: reading their entry adds little to their cost.
+ * Distinct keys may have the same token (key hash). But a version id, which consists of a timestamp and an actor (the writing node),
+ * identifies one write, and that write has one key. So a cached key is valid for every index slot with the same token and version id. It
+ * stays cached until a new key in its set overwrites it. The cache is bounded and off-heap, like `replica/arrival-memory.ts`. Long keys are
+ * not cached, because one more log read adds little to their cost.
  */
 
 import { copyShort, equalRanges } from '../../core/bytes.ts';
@@ -12,15 +13,15 @@ import { storageLimits } from '../storage-limits.ts';
 import type { Token } from '../../core/ring/token.ts';
 
 /**
- * A slot has the first five words of an index slot (token and version), a word with the actor and the key length, and the key. It
- * is the size of a CPU cache line, so a lookup waits for memory once.
+ * 32-bit words per cache slot: the first five words of an index slot (token and version), one word for the actor and the key length, and
+ * then the key. A slot is the size of a CPU cache line, so a lookup costs one cache miss.
  */
 const slotWords = 16;
 const keyOffset = 24;
 const keyBytesMax = 4 * slotWords - keyOffset;
 /**
- * Slots in a set; a token may take any slot of its set. When half full, a direct-mapped cache would displace a fifth of the keys, and sets
- * of four would displace one in fifty. Each displaced key costs a read of the log at its next write.
+ * Slots per set; a token may occupy any slot of its set. When half full, a direct-mapped cache would evict a fifth of the keys, and a
+ * four-way cache one in fifty. Each evicted key costs a log read the next time it is written.
  */
 const ways = 8;
 /** Initial number of slots. It is small because simulations start thousands of nodes. */
@@ -29,13 +30,13 @@ const slotsMin = 256;
 export class KeyMemory {
   readonly #slotsMax: number;
   #mask: number;
-  /** The slots, and the same memory as bytes. */
+  /** The cache slots. `#bytes` is a byte view of the same memory. */
   #words: Uint32Array;
   #bytes: Uint8Array;
   #taken = 0;
   #rotation = 0;
 
-  /** `slotsMax` is a power of two. */
+  /** `slotsMax` must be a power of two. */
   constructor(slotsMax: number = storageLimits.keysRemembered) {
     const slots = Math.min(slotsMin, slotsMax);
     this.#slotsMax = slotsMax;
@@ -44,7 +45,7 @@ export class KeyMemory {
     this.#bytes = new Uint8Array(this.#words.buffer);
   }
 
-  /** Caches `key`, unless it is long, for the index slot whose words begin at `from`. */
+  /** Caches `key` for the index slot that starts at `slots[from]`. Long keys are ignored. */
   remember(key: KeyBytes, slots: Uint32Array, from: number): void {
     const { source, keyStart, keyLength } = key;
     if (keyLength > keyBytesMax) return;
@@ -55,14 +56,14 @@ export class KeyMemory {
     copyShort(source, keyStart, keyLength, this.#bytes, 4 * at + keyOffset);
   }
 
-  /** Whether this is the key of the index slot whose words begin at `from`. False means unknown. */
+  /** Whether `key` is cached as the key of the index slot that starts at `slots[from]`. False does not prove that the keys differ. */
   isKeyOf(slots: Uint32Array, from: number, key: KeyBytes): boolean {
     return this.#find(slots, from, key) >= 0;
   }
 
   /**
-   * Like `isKeyOf`; if true, it also moves the key to the later version whose words begin at `laterFrom`.
-   * That is one lookup for both, and no copy of the key.
+   * Like `isKeyOf`, but on a hit it also reassigns the cached key to the newer version that starts at `later[laterFrom]`. This saves a
+   * second lookup and a copy of the key.
    */
   renew(slots: Uint32Array, from: number, key: KeyBytes, later: Uint32Array, laterFrom: number): boolean {
     const at = this.#find(slots, from, key);
@@ -70,7 +71,7 @@ export class KeyMemory {
     return at >= 0;
   }
 
-  /** Position of the remembered words of this version and key, or -1. */
+  /** The word offset of the cache slot that holds this version and key, or -1. */
   #find(slots: Uint32Array, from: number, { source, keyStart, keyLength }: KeyBytes): number {
     if (keyLength > keyBytesMax) return -1;
     const at = this.#slotOf(slots[from] ?? 0, slots[from + 1] ?? 0) * slotWords;
@@ -93,7 +94,7 @@ export class KeyMemory {
     words[at + 5] = lengthWord(slots[from + 5] ?? 0, keyLength);
   }
 
-  /** A word of the first slot that a search for a token reads; for `LogIndex.touch`. */
+  /** Reads a word of the first slot that a lookup of this token probes. `LogIndex.touch` uses this to prefetch the slot. */
   homeWord({ high, low }: Token): number {
     return this.#words[((low & this.#mask & -ways) + (high & (ways - 1))) * slotWords] ?? 0;
   }
@@ -111,8 +112,8 @@ export class KeyMemory {
   }
 
   /**
-   * The slot for a token: the slot that holds it, else a free slot of its set, else the next slot to be overwritten. The search
-   * starts at a slot derived from the token, where the token usually is.
+   * Chooses the slot for a token: the slot that already holds it, else a free slot in its set, else a round-robin victim. Probing starts at
+   * a slot derived from the token, so the first probe usually hits.
    */
   #slotFor(high: number, low: number): number {
     const known = this.#slotOf(high, low);
@@ -126,7 +127,7 @@ export class KeyMemory {
     return first + this.#rotation;
   }
 
-  /** Doubles the slots. Every set becomes two, so all keys stay. */
+  /** Doubles the number of slots. Every set splits in two, so no key is evicted. */
   #grow(): void {
     const words = this.#words;
     const slots = 2 * (this.#mask + 1);
@@ -141,7 +142,7 @@ export class KeyMemory {
   }
 }
 
-/** The actor from word 5 of an index slot, combined with the length of the key. It is never 0, since no key is empty. */
+/** Packs the actor (from word 5 of an index slot) and the key length into one word. The result is never 0, since no key is empty. */
 function lengthWord(locationWord: number, keyLength: number): number {
   return ((locationWord << 16) | keyLength) >>> 0;
 }

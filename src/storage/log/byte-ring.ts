@@ -1,16 +1,16 @@
 /**
- * A ring buffer of the most recently appended bytes, outside the heap. New bytes overwrite the oldest.
+ * An off-heap ring buffer of the most recently appended bytes. New bytes overwrite the oldest.
  *
- * A byte keeps its position, counted from the first byte ever, until it is overwritten. The memory begins small and doubles: most
- * test stores, and idle nodes, never need all of it.
+ * Positions are absolute: they count from the first byte ever appended, and do not wrap around. The buffer starts small and doubles as
+ * needed, because idle nodes and most stores in tests never need the full capacity.
  */
 
 const firstBytes = 64 * 1024;
-/** Short copies are allocated from shared buffers of this size, as in byte-pool.ts. A longer copy gets a buffer of its own. */
+/** Small copies are allocated from shared slabs of this many 32-bit words, as in byte-pool.ts. A larger copy gets its own buffer. */
 const pieceWords = 4 * 1024;
 const sharedWordsMax = 256;
 
-/** A copy, which starts at `start` of memory that it shares with others. */
+/** Copied bytes, which begin at offset `start` in `bytes`. The buffer may be shared with other copies. */
 export interface CopiedBytes {
   readonly bytes: Uint8Array;
   readonly start: number;
@@ -19,9 +19,9 @@ export interface CopiedBytes {
 export class ByteRing {
   readonly capacity: number;
   #ring = new Uint8Array(0);
-  /** The ring's memory as words. */
+  /** A view of `#ring` as 32-bit words. */
   #words = new Int32Array(0);
-  /** The piece that takes the next copies, and the number of its words in use. */
+  /** The slab from which copies are currently allocated. `#taken` is the number of its words in use. */
   #piece = new Int32Array(0);
   #pieceBytes = new Uint8Array(0);
   #taken = 0;
@@ -31,12 +31,12 @@ export class ByteRing {
     this.capacity = wholeWords(capacity);
   }
 
-  /** Position of the next byte. Only the last `capacity` bytes before it are still here. */
+  /** Position of the next byte to be appended. Only the `capacity` bytes before it are still in the buffer. */
   get end(): number {
     return this.#end;
   }
 
-  /** Adds bytes at `end`; no more than `capacity`. */
+  /** Appends at most `capacity` bytes. The caller must not pass more. */
   append(bytes: Uint8Array): void {
     this.#grow(this.#end + bytes.length);
     const at = this.#end % this.capacity;
@@ -50,11 +50,11 @@ export class ByteRing {
     this.#end += bytes.length;
   }
 
-  /** Copies `length` bytes from a position on; undefined if some of them are already overwritten. */
+  /** Copies `length` bytes starting at `position`; undefined if some of them have been overwritten. */
   copy(position: number, length: number): CopiedBytes | undefined {
     if (position < this.#end - this.capacity) return undefined;
     const at = position % this.capacity;
-    // Copying whole words takes a quarter of the steps, and needs no views.
+    // Copying whole words needs a quarter of the iterations, and allocates no typed-array views.
     const before = at & 3;
     const count = wholeWords(before + length) / 4;
     const target = this.#take(count);
@@ -66,7 +66,7 @@ export class ByteRing {
     return { bytes: this.#pieceBytes, start: 4 * target + before };
   }
 
-  /** Reserves `count` words in `#piece`; returns the first. */
+  /** Reserves `count` words in `#piece`, and returns the index of the first. */
   #take(count: number): number {
     if (this.#taken + count > this.#piece.length || count > sharedWordsMax) {
       this.#piece = new Int32Array(count > sharedWordsMax ? count : pieceWords);
@@ -78,7 +78,10 @@ export class ByteRing {
     return start;
   }
 
-  /** The ring grows only before its first overwrite, while all bytes are still in order from its start. */
+  /**
+   * Grows the buffer to hold `bytes`, up to `capacity`. It grows only before it first wraps around, so a plain copy preserves all
+   * positions.
+   */
   #grow(bytes: number): void {
     const length = this.#ring.length;
     if (bytes <= length || length === this.capacity) return;
