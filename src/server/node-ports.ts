@@ -22,6 +22,7 @@ import type { JoinTerms } from '../frontends/http/admin/members-routes.ts';
 import { requestMemoryOf } from '../frontends/recent/request-memory.ts';
 import { prepareScripts } from '../frontends/redis/command-table.ts';
 import { createRedisFrontend, type RedisFrontendConfig } from '../frontends/redis/redis-server.ts';
+import { compileLua } from '../frontends/redis/scripts/lua-machine.ts';
 import { certificateRefusals, plainRefusals } from '../frontends/tls-wanted.ts';
 import { containerGateway } from '../platform/network/container-gateway.ts';
 import {
@@ -246,7 +247,7 @@ export class NodePorts {
     const served: readonly PortProtocol[] = [
       {
         claims: (_, firstBytes) => redis.claims(firstBytes),
-        accept: withLua(redis.accept),
+        accept: withLua(redis.accept, clock),
         closeIdle: redis.closeIdle,
       },
       httpProtocol(frontend.server, frontend),
@@ -407,12 +408,16 @@ function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() =
 
 /**
  * Loads Lua when the first Redis client connects. Loading it at startup would be wasted on the many nodes without such clients. Loading
- * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile.
+ * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile. The two halves of the work run in
+ * separate event-loop ticks, since each takes about 20 ms.
  */
-function withLua(accept: PortProtocol['accept']): PortProtocol['accept'] {
+function withLua(accept: PortProtocol['accept'], clock: Clock): PortProtocol['accept'] {
   let isLoaded = false;
   return (socket) => {
-    if (!isLoaded) prepareScripts();
+    if (!isLoaded) {
+      compileLua();
+      clock.startTimer(1, prepareScripts);
+    }
     isLoaded = true;
     accept(socket);
   };

@@ -118,7 +118,7 @@ export class LuaMachine {
    * every run.
    */
   constructor(functions: Readonly<Record<string, HostFunction>>, prelude: string) {
-    const module = (compiled ??= compileLua());
+    const module = compileLua();
     this.#lua = new WebAssembly.Instance(module, this.#imports(module)).exports as LuaExports;
     const { __wasm_call_ctors: initialize, __indirect_function_table: table } = this.#lua;
     this.#table = table;
@@ -298,9 +298,11 @@ export class LuaMachine {
   }
 }
 
-function compileLua(): LuaModule {
+export function compileLua(): LuaModule {
+  if (compiled !== undefined) return compiled;
   const file = fileURLToPath(import.meta.resolve('wasmoon-lua5.1/dist/liblua5.1.wasm'));
-  return new WebAssembly.Module(meteredModule(readFileSync(file), asks));
+  compiled = new WebAssembly.Module(meteredModule(readFileSync(file), asks));
+  return compiled;
 }
 
 /** WebAssembly function signatures in binary format: (i32) → i32, and (i32, i32) → no result. */
