@@ -70,10 +70,12 @@ test('a node probes six nodes of another region per heartbeat, and all know of a
     const status = eu.nodes.flatMap(({ api }) => api?.members.regions.status() ?? []);
     assert.ok(status.every(({ lag, clockAheadMs }) => clockAheadMs === 0 && (lag?.ms ?? Infinity) < 5_000));
 
-    us.nodes[1]?.crash({ kind: 'powerLost', unsynced: 'lose' });
-    await until(() => String(upBeyond(eu)) === '18', 2.5);
+    for (const [number, victim] of [1, 7, 13].entries()) {
+      us.nodes[victim]?.crash({ kind: 'powerLost', unsynced: 'lose' });
+      await until(() => String(upBeyond(eu)) === String(18 - number), 2.3);
+    }
     regions.cut();
     await until(() => String([upBeyond(eu), upBeyond(us)]) === '0,0', 2.5);
     regions.mend();
-    await until(() => String([upBeyond(eu), upBeyond(us)]) === '18,19', 10);
+    await until(() => String([upBeyond(eu), upBeyond(us)]) === '16,19', 10);
   }));

@@ -39,8 +39,9 @@ export class Heartbeat {
     this.#schedule = new ProbeSchedule(options.self);
   }
 
-  setPeers(peers: readonly NodeId[], level: number): void {
-    this.#schedule.setPeers(peers, level);
+  /** See `ProbeSchedule.setPeers`. */
+  setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
+    this.#schedule.setPeers(peers, level, phase);
   }
 
   /** Called every `heartbeatMs`. */

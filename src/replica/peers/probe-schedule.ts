@@ -58,11 +58,13 @@ export class ProbeSchedule {
     return !this.#probesAll;
   }
 
-  setPeers(peers: readonly NodeId[], level: number): void {
+  /** `phase`, from 0 to 1, shifts the start of the rotation. It is for peers in another region, among whose ids this node's has no place. */
+  setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
     this.#probesAll = beatsPerRotation({ peers: peers.length, level }) === 1;
     const sorted = peers.toSorted();
     const [after, before] = [sorted.filter((id) => id > this.#self), sorted.filter((id) => id < this.#self)];
-    this.#rotation = this.#probesAll ? peers : [...after, ...before];
+    const [order, first] = [[...after, ...before], Math.floor(phase * peers.length)];
+    this.#rotation = this.#probesAll ? peers : [...order.slice(first), ...order.slice(0, first)];
     for (const peer of this.#open.keys()) if (!peers.includes(peer)) this.#open.delete(peer);
   }
 

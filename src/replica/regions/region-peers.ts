@@ -298,7 +298,10 @@ export class RegionPeers {
       (record) => record?.level ?? 0,
     );
     this.#health.setPeers(peers);
-    this.#heartbeat.setPeers(peers, Math.min(...levels));
+    // Members start at different places, so that each peer is probed by some member at every heartbeat.
+    const members = this.#own?.members ?? [];
+    const rank = members.findIndex(({ id }) => id === this.#options.config.id);
+    this.#heartbeat.setPeers(peers, Math.min(...levels), rank < 0 ? 0 : rank / members.length);
   }
 
   /** The live nodes of a region, replicas of the key first. */
