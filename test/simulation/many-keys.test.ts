@@ -107,7 +107,6 @@ for (const nodes of [3, 9]) {
       const atFirst = take();
       assert.ok(atFirst >= 300 && atFirst <= 310, `${atFirst} records`);
 
-      // The floor keeps rising while only this link is cut.
       const missed = ['lock:1', '{shop}:lock', 'bull:lock'];
       cluster.network.partition([machine(1).id], [machine(2).id]);
       await world.sleep(5 * second);

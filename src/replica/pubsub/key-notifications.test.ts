@@ -3,6 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { playOnStage, second, type Stage } from '../../../test/support/replica/stage-harness-contract.ts';
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
+import type { NodeId } from '../../core/config.ts';
+import { KeyNews } from './key-notifications.ts';
+import type { Subscriber } from './subscriptions.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -88,3 +92,32 @@ test('records from another region cause notifications, and the record of a group
     await stage.world.sleep(second / 10);
     assert.deepEqual(heard, ['far 0', 'gap']);
   }));
+
+test('a gap reaches back to the tombstone floor at which its peer was last heard', async () => {
+  const clock = new ManualClock(0);
+  const gaps: number[] = [];
+  let floorMs = 100;
+  let subscriber: Subscriber | undefined;
+  const news = new KeyNews({
+    id: 'n1' as NodeId,
+    incarnation: 1,
+    clock,
+    floorMs: () => floorMs,
+    messages: { publish: () => Promise.resolve(0), subscribe: (_, __, given) => void (subscriber = given) },
+  });
+  const hear = (node: string): void => {
+    const content = encoder.encode(
+      JSON.stringify({ node, incarnation: 1, number: 0, wants: false, changed: [] }),
+    );
+    subscriber?.receive({ channel: encoder.encode('key-news'), content, isSharded: false }, undefined);
+  };
+  await news.listen({ onChange: () => undefined, onGap: (fromMs) => gaps.push(fromMs) });
+  floorMs = 200;
+  clock.advance(1_000);
+  hear('n2');
+  floorMs = 300;
+  clock.advance(5_000);
+  hear('n2');
+  hear('n3');
+  assert.deepEqual(gaps, [200, 200, 100], 'the silence of n2, its return, and a peer that was never heard');
+});
