@@ -14,7 +14,7 @@ RUN npm ci --ignore-scripts --omit=dev
 
 FROM node:26-bookworm-slim
 # All but the first as for any node that the program starts itself (src/program/program-process.ts).
-ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=131072 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=131072 MALLOC_ARENA_MAX=1 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 WORKDIR /app
 COPY --from=dependencies /app/node_modules node_modules
 COPY --from=build /app/dist dist

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { childEnvironment } from './compile-cache.ts';
 import { allocatorEnvironment } from './program-process.ts';
 
-for (const name of ['MALLOC_MMAP_THRESHOLD_', 'GLIBC_TUNABLES'] as const) {
+for (const name of ['MALLOC_MMAP_THRESHOLD_', 'MALLOC_ARENA_MAX', 'GLIBC_TUNABLES'] as const) {
   test(`processes of this program have ${name} for the allocator, unless the caller sets it`, () => {
     const before = process.env[name];
     try {

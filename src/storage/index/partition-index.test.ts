@@ -311,17 +311,17 @@ test('a thousand keys of one token stay apart from their neighbours at either en
   }
 });
 
-test('a table takes at most 64 bytes a key at any size, and under 55 on average', () => {
+test('a table takes at most 56 bytes a key at any size, and under 51 on average', () => {
   const index = new PartitionIndex({ partitionBits: 0 });
   let sum = 0;
   for (let count = 1; count <= 20_000; count++) {
     const { high, low } = tokenOf(new TextEncoder().encode(`key:${count}`));
     index.insert(entryFor({ high, low }));
     const bytesPerKey = index.memoryBytes / count;
-    if (count >= 500) assert.ok(bytesPerKey <= 64, `${bytesPerKey} bytes a key at ${count} keys`);
+    if (count >= 500) assert.ok(bytesPerKey <= 56, `${bytesPerKey} bytes a key at ${count} keys`);
     sum += bytesPerKey;
   }
-  assert.ok(sum / 20_000 < 55, `${sum / 20_000} bytes a key on average`);
+  assert.ok(sum / 20_000 < 51, `${sum / 20_000} bytes a key on average`);
 });
 
 test('an empty table takes no memory, and neither does a drained one', () => {

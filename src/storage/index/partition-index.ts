@@ -47,8 +47,8 @@ export type { SlotEntry } from './index-slot.ts';
 
 /** A table grows past this load factor. In a fuller table, clusters quickly get long and inserts slow. */
 const loadMax = 0.85;
-/** Small steps cost a few more copies, and keep the worst case at 40 / 0.85 × 1.25 = 59 bytes a key. */
-const growthFactor = 1.25;
+/** Small steps cost a few more copies, and keep the worst case at 40 / 0.85 × 1.1 = 52 bytes a key. */
+const growthFactor = 1.1;
 /**
  * If an entry is this many slots from its home, the tokens are spread unevenly: a transfer in token order has filled one end of the table,
  * or handoff has drained it. Evenly spread tokens stay within 64 slots at any load up to the maximum. An uneven table is enlarged, up to
