@@ -188,6 +188,6 @@ test('impossible workers are refused with the field, its value and the allowed v
   );
   assert.match(
     problemsOf(machines([5, 4, 3]), { vnodes: 1 }),
-    /vnodes is 1, which makes 4 partitions.* at least 12/,
+    /vnodes is 1, which gives 4 partitions.* at least 12/,
   );
 });

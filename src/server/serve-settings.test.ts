@@ -221,7 +221,7 @@ test('the file says how many workers a node has, because its peers must know the
     settingsFor({ id: 'n1', config: path, workers: 'auto' }),
     /--workers auto \(4 on this machine\) does not match .* n1 in .*workers\.json \(2\)\. .* set "workers": 4 for n1/,
   );
-  await assert.rejects(settingsFor({ id: 'n2', config: path, workers: 3 }), /write "workers": 3 at n2/);
+  await assert.rejects(settingsFor({ id: 'n2', config: path, workers: 3 }), /set "workers": 3 for n2/);
   await assert.rejects(settingsFor({ id: 'n1-2', config: path }), /n1-2 is a worker of n1.*serve --id n1/);
   await assert.rejects(settingsFor({ config: path }), /with --id \(n1, n2\)/);
 });

@@ -43,7 +43,7 @@ describe('a full disk', () => {
     disk.capacityBytes = disk.usedBytes + 100;
     await assert.rejects(store.merge(refused), { code: 'DISK_FULL', retryable: true });
     assert.equal(store.status().state, 'full');
-    assert.match(store.status().reason, /no space/);
+    assert.match(store.status().reason, /the disk became full/);
     await assertHeld(store, kept);
     assert.equal(await store.get(refused.key, refused.token), undefined);
     await assert.rejects(store.merge(refused), { code: 'DISK_FULL' });

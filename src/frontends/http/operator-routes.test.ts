@@ -175,7 +175,7 @@ test('invalid input names its field and changes nothing', async (t) => {
     ['/internal/put', { record: { ...record, deleted: true } }, /^record\.value must be empty/],
     ['/internal/put', { record: { ...record, content_type: 'a\nb' } }, /^record\.content_type: must match/],
     ['/internal/put', { record: { ...record, extra: 1 } }, /^record\.extra: unknown field$/],
-    ['/internal/put', { record: { ...record, key: '\ud800' } }, /^record\.key holds half/],
+    ['/internal/put', { record: { ...record, key: '\ud800' } }, /^record\.key contains an unpaired/],
     ['/internal/put', { record, hint_for: 5 }, /^hint_for: must be of type string$/],
     ['/internal/keys', { limit: clientLimits.keysPageMax + 1 }, /^limit: must be <= 1000$/],
     ['/internal/keys', { limit: 0 }, /^limit: must be >= 1$/],

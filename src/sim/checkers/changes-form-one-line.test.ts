@@ -23,7 +23,7 @@ test('lists that extend each other, are deleted, and start again form one chain'
 
 test('detects an update that a later list lacks', () => {
   const [message = ''] = brokenBy(...begun, operation(3, 'append', [1, 3]));
-  assert.match(message, /^#3 returned \[1 3\], which does not extend the previous list \[1 2\]/);
+  assert.match(message, /^#3 returned \[1 3\] which does not extend the previous list \[1 2\]/);
 });
 
 test('detects a stale reply, an update applied twice, and a refused update that was applied', () => {

@@ -170,7 +170,7 @@ describe('SimNetwork', () => {
       assert.equal(one.transport.isConnected(b), true);
       assert.equal(one.transport.send(b, new Uint8Array(2)), true);
       world.run(10 * second);
-      assert.match(one.listener.heard.at(-1) ?? '', /^disconnected b.1: no answer/);
+      assert.match(one.listener.heard.at(-1) ?? '', /^disconnected b.1: timed out/);
     }));
 
   test('a machine that restarts quickly replaces the connection that its peer still considers open', () =>
@@ -211,7 +211,7 @@ describe('SimNetwork', () => {
       world.network.partition([a], [b]);
       world.run(10 * second);
       for (const life of [one, other]) {
-        assert.match(life.listener.heard.at(-1) ?? '', /no answer/);
+        assert.match(life.listener.heard.at(-1) ?? '', /timed out/);
         assert.equal(life.transport.isConnected(life === one ? b : a), false);
       }
       world.network.heal();

@@ -241,7 +241,7 @@ test('the workers of a node join and leave with it, and are replaced by the same
   }
   const wish = async (...wishes: readonly unknown[]): Promise<Answer> =>
     await ask(harness, 'POST', '/cluster/wishes', { wishes });
-  assert.match((await wish({ id: 'n4-2', go: 'leave' })).body.message, /a worker of n4: name n4/);
+  assert.match((await wish({ id: 'n4-2', go: 'leave' })).body.message, /a worker of n4: specify n4/);
   assert.match((await wish({ id: 'n4', replaced_by: 'n6' })).body.message, /n4 has 2 workers and n6 has 1/);
   assert.equal((await wish({ id: 'n4', replaced_by: 'n5' })).status, 202);
   const { body } = await ask(harness, 'GET', '/cluster/plan');

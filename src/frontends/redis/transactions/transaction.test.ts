@@ -85,7 +85,7 @@ test('a transaction whose replies are too large, or that takes too long, changes
   const gets = Array.from({ length: 33 }, () => 'GET long');
   assert.match(
     await transact(harness, 'APPEND long y', ...gets),
-    /^-ERR .*replies .* more than 33554432 bytes/,
+    /^-ERR .*replies .* exceed the limit of 33554432 bytes/,
   );
 
   const startMs = node.wallMs;
