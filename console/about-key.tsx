@@ -101,7 +101,7 @@ export function AboutKey({
   );
 }
 
-/** Describes the key's last writer. If the newest version is later than the last logged write, its client is shown as unknown. */
+/** Describes the key's last writer. If the key's newest version is later than the last logged write, the client is shown as unknown. */
 function lastWriter(activity: ActivityPage | undefined, why: Why | undefined): JSX.Element | string {
   const writer = activity?.writer ?? undefined;
   const newest = why?.newest ?? undefined;
@@ -172,7 +172,8 @@ function heldOf(copy: Copy | null): string {
 }
 
 /**
- * Polls `/debug/why` for the state of the key's replicas. Returns undefined while the request fails, for example for lack of permission.
+ * Polls `/debug/why` for the state of the key's replicas. Returns undefined if the latest request failed, for example because the user
+ * lacks permission.
  */
 function useWhy(name: string): Why | undefined {
   const { value, problem } = useReading(() => ask<Why>(`debug/why?${keyQueryOf(name)}`), [name], everyMs);

@@ -99,7 +99,7 @@ const client: Column<NotedRow> = { title: 'Client', kind: 'wide', cell: (request
 const node: Column<NotedRow> = { title: 'Node', kind: 'wide', cell: (request) => request.node };
 const cause: Column<NotedRow> = { title: 'Cause', kind: 'wide grow', cell: (request) => request.cause };
 
-/** The Request column. Narrow screens hide some of the other columns, so there it also shows `narrowText`. */
+/** The Request column. On narrow screens, where some other columns are hidden, this column also shows `narrowText`. */
 function requestColumn(narrowText: (request: NotedRequest) => string): Column<NotedRow> {
   return {
     title: 'Request',
@@ -151,7 +151,7 @@ function Requests({
   );
 }
 
-/** Renders a request. If the request names a key, it is a link to that key. */
+/** Renders a request. A request that names a key is rendered as a link to that key. */
 function Request({ onOpen, ...request }: NotedRow): JSX.Element {
   if (request.key === undefined && request.key_base64 === undefined) return <>{request.request}</>;
   return (

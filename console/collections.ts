@@ -156,7 +156,7 @@ async function searched(
   return found;
 }
 
-/** Thrown if another client has changed an element since it was loaded for editing. */
+/** Thrown if another client has changed an element since the console loaded the element for editing. */
 export class Overtaken extends Error {
   /** The index of the conflicting edit. */
   readonly edit: number;
@@ -171,9 +171,9 @@ export class Overtaken extends Error {
 }
 
 /**
- * A Lua script that atomically runs a plan's checks and then its commands. Both are passed as a flat argument list, because JSON cannot
- * hold arbitrary bytes. Each list and each command is preceded by its length. If a check fails, the script returns the check's number and
- * the actual value.
+ * A Lua script that atomically runs a list of checks and then a list of commands. Both lists are flattened into the script's arguments,
+ * because JSON cannot hold arbitrary bytes. Each list and each command is preceded by its length. If a check fails, the script returns the
+ * check's number and the actual value.
  */
 const script = `
 local at = 0

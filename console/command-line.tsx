@@ -138,7 +138,10 @@ function replyText(reply: Reply, indent = ''): string {
     .join('\n');
 }
 
-/** Loads the command history. Commands may contain secrets, so it is stored in `sessionStorage`, which is cleared when the tab closes. */
+/**
+ * Loads the command history. Commands may contain secrets, so the history is kept in `sessionStorage`, which is cleared when the tab
+ * closes.
+ */
 function storedHistory(): readonly string[] {
   try {
     return JSON.parse(sessionStorage.getItem(storageKey) ?? '[]') as readonly string[];

@@ -1,6 +1,6 @@
 /**
- * The web console, a single screen: cluster health at the top, the keys on the left, the selected key's value in the middle, its
- * replicas and recent writes on the right, and failed requests, slow requests and queues at the bottom.
+ * The web console, which is a single screen. Cluster health is at the top. Below it, from left to right, are the keys, the selected key's
+ * value, and that key's replicas and recent writes. Failed requests, slow requests and queues are at the bottom.
  */
 
 import { render, type JSX } from 'preact';
@@ -143,7 +143,7 @@ function queueKeyOf(name: string): string {
   return isQueueName(name) ? `${name}:meta` : name;
 }
 
-/** Reads the selected key from the URL fragment. It is stored there so that a link or a reload opens the same key. */
+/** Reads the selected key from the URL fragment. The key is kept in the URL so that a link or a reload opens the same key. */
 function keyOfAddress(): string {
   const [, name = ''] = /^#key=(.+)$/.exec(location.hash) ?? [];
   try {
@@ -154,8 +154,8 @@ function keyOfAddress(): string {
 }
 
 /**
- * For each pane, its selector and the element that F6 focuses. The console has no single-letter shortcuts, as they would interfere with
- * typing.
+ * For each pane, two CSS selectors: the pane itself, and the element in it that F6 focuses. The console has no single-letter shortcuts, as
+ * they would interfere with typing.
  */
 const stops = [
   ['.keys', '#key'],

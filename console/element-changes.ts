@@ -1,8 +1,8 @@
 /**
  * Turns the edited rows of a collection into checks and commands that make the stored collection match the edited table.
  *
- * Edits are planned together, since one row may be renamed to another row's old name. Writes run before removals, because a collection that
- * became empty, even briefly, would be deleted and lose its expiry.
+ * Edits are planned together, since one row may be renamed to another row's old name. Writes run before removals, so that the collection is
+ * never briefly empty. An empty collection is deleted, and its expiry is lost.
  */
 
 import { wordOf, type Word } from './node.ts';
@@ -13,7 +13,9 @@ export interface Element {
   /** Identifies the element in commands: a hash field, a list index or a set member. */
   readonly id: string;
   readonly cells: readonly string[];
-  /** The expiry time of a hash field (wall ms). The row's third cell shows it, and is empty if the field never expires. */
+  /**
+   * When a hash field expires, in wall-clock milliseconds. The row's third cell shows the expiry, and is empty if the field never expires.
+   */
   readonly expiresAtMs?: number;
 }
 
@@ -51,7 +53,8 @@ export interface Planner {
 interface NamedElements {
   readonly nameAt: number;
   /**
-   * The command that reads one element. `reply` returns its expected reply, given the element's cells or undefined for a missing element.
+   * The command that reads one element. `reply` computes the command's expected reply from the element's cells, which are undefined if the
+   * element should not exist.
    */
   readonly read: string;
   readonly reply: (cells: readonly string[] | undefined) => string | undefined;
@@ -101,7 +104,7 @@ export const sortedSetPlanner: Planner = namedPlanner({
   remove: 'ZREM',
 });
 
-/** A placeholder for list items to be removed, since `LREM` removes by value and not by position. */
+/** `LREM` removes list items by value, not by position. So each item to be removed is first overwritten with this placeholder. */
 const removedItem = '\u0000removed by the console\u0000';
 
 export const listPlanner: Planner = {

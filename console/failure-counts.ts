@@ -8,7 +8,7 @@ export interface RequestCount {
   readonly isLowerBound: boolean;
 }
 
-/** The smallest lengths at which a list may be truncated: a node lists up to 50 failures per second and, by default, 128 slow requests. */
+/** A list of this length or more may have been truncated. A node lists up to 50 failures per second and, by default, 128 slow requests. */
 const failuresListedMin = 50;
 const slowListedMin = 128;
 

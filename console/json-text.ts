@@ -1,5 +1,5 @@
 /**
- * Formats JSON token by token. This preserves numbers, escapes and the order of fields, unlike `JSON.parse`, which rounds
+ * Formats JSON token by token, which preserves numbers, escapes and the order of fields. `JSON.parse` would round a large number such as
  * 1234567890123456789.
  */
 
@@ -9,7 +9,7 @@
  */
 export type JsonTree = string | readonly JsonTree[] | ReadonlyMap<string, JsonTree>;
 
-/** The style of single-line JSON: no spaces, or a space after each comma and colon, as Python writes it. */
+/** The style of single-line JSON. `compact` has no spaces. `spaced` has a space after each comma and colon, as in Python's output. */
 export type LineStyle = 'compact' | 'spaced';
 
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;

@@ -9,7 +9,7 @@ export interface KeyFields {
 
 /**
  * Returns a key's display name. The name has the form `base64:…` if the key is not UTF-8, itself starts with `base64:`, or contains a line
- * break. Line breaks must be encoded because an input field strips them, and the console would then read, write or delete a different key.
+ * break. An input field strips line breaks, so without this encoding the console would read, write or delete a different key.
  */
 export function nameOf({ key: text, key_base64: encoded }: KeyFields): string {
   if (text !== undefined && !text.startsWith(base64Prefix) && !/[\r\n]/.test(text)) return text;

@@ -27,8 +27,8 @@ const keysAtOnce = 200;
 /** The maximum number of pages that a scan reads before it pauses. */
 const pagesAtOnceMax = 40;
 /**
- * A complete listing of at most this many pages is reloaded on every refresh. It is more than 1 because a busy node may split even a small
- * listing into several pages.
+ * A complete listing of at most this many pages is reloaded on every refresh. The limit is above 1 because a busy node may split even a
+ * small listing into several pages.
  */
 const shortPagesMax = 3;
 
@@ -85,8 +85,8 @@ class Listing {
   }
 
   /**
-   * Loads a replacement listing that covers the same fraction of the keys. Returns undefined if no refresh is due, the load fails, or this
-   * listing has grown in the meantime.
+   * Loads a replacement listing whose scan gets as far as this listing's scan. Returns undefined if no refresh is due, the load fails, or
+   * this listing has grown in the meantime.
    */
   async renewedIfDue(): Promise<Listing | undefined> {
     const { pages, share, cursor } = this;
@@ -159,7 +159,7 @@ export class KeyTree {
     let prefix = '';
     for (const branch of branchesOf(name)) {
       this.#open.get(prefix)?.reveal({ name: branch, isBranch: true });
-      // A link to one key should not start a long scan.
+      // Limit the pages, so that opening a link to one key does not start a long scan.
       if (!this.#open.has(branch)) this.open(branch, shortPagesMax);
       prefix = branch;
     }

@@ -26,7 +26,7 @@ export const types: readonly (readonly [type: string, name: string])[] = [
   ['stream', 'Stream'],
 ];
 
-/** Extra rows rendered above and below the visible rows. */
+/** The number of extra rows rendered above and below the visible rows. */
 const spareRows = 10;
 const refreshMs = 4_000;
 const typingMs = 250;

@@ -8,7 +8,10 @@ export interface Pair {
   readonly right: string | undefined;
 }
 
-/** The maximum number of lines to diff, since the cost is the product of the two line counts. Longer texts are paired by line number. */
+/**
+ * The maximum number of lines to diff, since the cost is the product of the two line counts. In longer texts, lines are paired by line
+ * number.
+ */
 const linesMax = 1_500;
 
 /** Aligns the lines of two texts by their longest common subsequence. */
@@ -43,7 +46,7 @@ export function aligned(left: string, right: string): readonly Pair[] {
   return withChangedLines(pairs);
 }
 
-/** Puts changed lines side by side. A run of differing lines is paired up only if it has the same length on both sides. */
+/** Puts changed lines side by side. A block of differing lines is paired up only if both sides have the same number of lines. */
 function withChangedLines(pairs: readonly Pair[]): readonly Pair[] {
   const joined: Pair[] = [];
   for (let at = 0; at < pairs.length;) {

@@ -2,7 +2,10 @@
 
 import { bytesOf, nameOf } from './key-names.ts';
 
-/** The request timeout, which is long enough for a busy node. The alarm (trouble.ts) reports an unreachable node much sooner. */
+/**
+ * The request timeout, which is long enough for a busy node. The console's alarm banner (trouble.ts) reports an unreachable node much
+ * sooner.
+ */
 const timeoutMs = 30_000;
 /** The maximum number of commands in one request. */
 const commandsMax = 1_000;
@@ -105,7 +108,8 @@ export function listOf(reply: Reply | undefined): readonly Reply[] {
 /** Converts a reply to the text that the user sees and edits. */
 export function textOf(reply: Reply | undefined): string {
   if (reply === null || reply === undefined) return '';
-  // Encode text that itself starts with `base64:`. Otherwise, saving it would decode it and store different bytes.
+  // Text that itself starts with `base64:` must be encoded too. Otherwise, the console would decode the text when saving, and store
+  // different bytes.
   if (typeof reply !== 'object')
     return String(reply).startsWith('base64:') ? nameOf({ key: String(reply) }) : String(reply);
   return 'base64' in reply ? `base64:${reply.base64}` : JSON.stringify(reply);

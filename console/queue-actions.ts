@@ -1,8 +1,8 @@
 /**
  * Retries jobs, and pauses and resumes queues, by reimplementing BullMQ's `job.retry()`, `queue.pause()` and `queue.resume()`.
  *
- * Their behaviour depends on the BullMQ version, which is stored in the queue's `meta` hash. The console offers no actions for unsupported
- * versions.
+ * The behaviour of these methods depends on the BullMQ version, which is stored in the queue's `meta` hash. The console offers no actions
+ * for unsupported versions.
  */
 
 import { checked, run, runAll, textOf, wordOf } from './node.ts';
@@ -11,7 +11,7 @@ import { checked, run, runAll, textOf, wordOf } from './node.ts';
 export interface QueueRules {
   /** Whether pausing a queue moves its waiting jobs to the `paused` list, as in BullMQ 5. */
   readonly hasPausedList: boolean;
-  /** Whether a retried job keeps its priority, as in BullMQ 6.3.15 and later. */
+  /** Whether a retried job keeps its priority. True in BullMQ 6.3.15 and later. */
   readonly retriesByPriority: boolean;
   /** Whether child jobs in a BullMQ flow can be retried. Before 5.79.2, a retry can leave a stale failure on the parent job. */
   readonly retriesInFlows: boolean;
@@ -71,8 +71,8 @@ call('XADD', events, 'MAXLEN', '~', eventsMax, '*', 'event', 'waiting', 'jobId',
 return 1`;
 
 /**
- * Pauses or resumes a queue. If the lists `wait` and `paused` both have jobs, they are concatenated, as in BullMQ 6. Version 5 would
- * overwrite one of the lists.
+ * Pauses or resumes a queue. If the lists `wait` and `paused` both have jobs, the script concatenates them, as BullMQ 6 does. BullMQ 5
+ * would overwrite one of the lists.
  */
 const pauseScript = `${prelude}
 local function move(from, to)

@@ -58,7 +58,7 @@ const jobFields = [
   ...['failedReason', 'stacktrace', 'pb', 'parentKey'],
 ];
 
-/** Scans for queues a few thousand keys at a time, since the node has no list of queues. */
+/** Scans for queues, since the node has no list of them. Each step covers a few thousand keys. */
 export class QueueSearch {
   /** The fraction of all keys scanned so far. It stays at 1 after the first full scan. */
   share = 0;
