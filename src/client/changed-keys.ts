@@ -14,7 +14,9 @@ import { watchRequestsOf, type Watched } from './watch-request.ts';
 
 interface Follower {
   readonly watched: Watched;
-  /** Called with a key that may have changed, even if this watch does not cover it. Undefined means that any key may have changed. */
+  /**
+   * Called with a key that may have changed, even if this watch does not cover that key. `undefined` means that any key may have changed.
+   */
   readonly onNews: (key: Key | undefined) => void;
 }
 
@@ -27,7 +29,7 @@ interface NewsFields {
 /** Delay before the stream is opened, so that watches registered at about the same time need only one request. */
 const gatheringMs = 20;
 const lookMs = 1_000;
-/** Error codes after which the watch request is retried with broader prefixes. */
+/** After one of these errors, the request for the stream is retried with broader key prefixes. */
 const refusedCodes =
   /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|OVERLOADED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
@@ -75,7 +77,7 @@ export class ChangedKeys {
         onBegun();
         await readEvents(this.#failover, sent, (data) => this.#tell(JSON.parse(data) as NewsFields), signal);
       } catch (error) {
-        // The error is not reported here: each watch encounters it on its next read.
+        // The error is not reported here. If it persists, each watch encounters it on its next read.
         onBegun();
         if (error instanceof StoreError && refusedCodes.test(error.code)) refusals++;
       }

@@ -6,9 +6,10 @@
  *   const cart = await db.get<Cart>('cart/1');   // { value, version } or undefined
  *   await db.merge<string[]>('tags/1', unionOfSets);   // for keys that keep siblings
  *
- * It needs only `fetch`, so it runs in Node, Deno, Bun, edge runtimes and browsers. Any node serves any request, and the client fails over
- * when a node does not reply (`failover.ts`). If a write may have been applied and is not safe to retry, it rejects with a `StoreError`
- * whose `outcome` is `unknown`. The application must decide what to do, because a blind retry could overwrite another client's later write.
+ * The client needs only `fetch`, so it runs in Node, Deno, Bun, edge runtimes and browsers. Any node serves any request. The client fails
+ * over when a node does not reply (`failover.ts`). If a write may have been applied and is not safe to retry, the call rejects with a
+ * `StoreError` whose `outcome` is `unknown`. The application must decide what to do, because a blind retry could overwrite another client's
+ * later write.
  */
 
 import { ChangedKeys } from './changed-keys.ts';
@@ -166,8 +167,9 @@ export class Client {
   }
 
   /**
-   * Yields the current result of `get`, and a new result whenever the key changes, until the loop exits or the signal aborts.
-   * The key is read at most once per `everyMs`, so rapid changes are coalesced. After its first result, the watch survives node failures.
+   * Yields the current result of `get`, and then a new result whenever the key changes. Stops when the caller's loop exits or the signal
+   * aborts. The key is read at most once per `everyMs`, so rapid changes are coalesced. After its first result, the watch survives node
+   * failures.
    */
   async *watch<Value = unknown>(
     key: Key,
@@ -213,7 +215,7 @@ export class Client {
     }
   }
 
-  /** Reads all concurrent values of a key that keeps siblings, with the `context` that a write or delete needs to replace them. */
+  /** Reads all siblings (concurrent values) of a key. Also returns the `context` that a write or delete needs in order to replace them. */
   async siblings<Value = unknown>(key: Key, options: ReadOptions = {}): Promise<Siblings<Value>> {
     checkOptions('siblings', options);
     const { r, as } = options;
@@ -322,7 +324,8 @@ export class Client {
     const answer = await this.#ask({ method: 'POST', key, options, query });
     const text = new TextDecoder().decode(answer.body);
     const value = typeof by === 'bigint' ? BigInt(text) : Number(text);
-    // If this header is missing, the node recognised a retry of an applied addition, and returned the current value without adding again.
+    // A missing header means that this request was a retry of an addition that had already been applied. The node then returns the current
+    // value without adding again.
     const isRead = !answer.headers.has('x-replicas-answered');
     return { value, ...versionOf(answer), ...(isRead ? { mayBeLater: true } : {}) };
   }
@@ -385,8 +388,8 @@ export class Client {
   }
 
   /**
-   * Runs an optimistic multi-key transaction, and returns the result of `change`, which reads and writes the given keys through its
-   * `Transaction` argument. `change` runs again if another client writes one of the keys first. If it throws, nothing is written.
+   * Runs an optimistic multi-key transaction, and returns the result of `change`. `change` reads and writes the given keys through its
+   * `Transaction` argument, and runs again if another client writes one of the keys first. If `change` throws, nothing is written.
    */
   async transact<Result>(
     keys: Iterable<Key>,
@@ -545,8 +548,9 @@ export class Client {
    * Merges the siblings of a key into one value, writes it, and returns it.
    *
    * The `merge` function receives the values oldest first, or an empty list if the key does not exist. It may return `undefined` to delete
-   * them. The write replaces only the values that were read, so a concurrent write remains as a sibling until the next merge. Clients
-   * therefore never wait for each other or retry on a conflict. Nothing is written if there is one value and `merge` leaves it unchanged.
+   * the values. The write replaces only the values that were read, so a concurrent write remains as a sibling until the next merge. Clients
+   * therefore never have to wait for each other, or to retry after a concurrent write. Nothing is written if there is one value and `merge`
+   * leaves it unchanged.
    */
   merge<Value = unknown>(
     key: Key,

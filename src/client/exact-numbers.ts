@@ -4,14 +4,14 @@
  * `JSON.parse` rounds 1234567890123456789, and turns 1.0 into 1. The application's update function receives ordinary numbers, and each
  * number that it leaves unchanged is written back with its original text. An unchanged number is recognised by its position: it is in the
  * same field of the same object, or at the same path in a copy. A high-precision number is also recognised by its value, even if it has
- * moved. If several stored numbers round to that value and the position is ambiguous, the write is rejected.
+ * moved. If several stored numbers round to the same value and the position does not tell them apart, the write is rejected.
  */
 
 import { StoreError } from './store-error.ts';
 
 /** A stored JSON value, or a value nested in it, as it was read. */
 interface Original {
-  /** The value as it was parsed, before the application could mutate it. */
+  /** The parsed value. This is a separate copy, which the application cannot mutate. */
   readonly value: unknown;
   /** The same structure, with each number as its text. */
   readonly texts: unknown;
@@ -108,7 +108,8 @@ function isString(token: string): boolean {
 }
 
 /**
- * Whether a number is high-precision: parsing may have rounded it, and it has too many digits for an application to compute it by chance.
+ * Whether a number is high-precision. Parsing may have rounded such a number, and an application is unlikely to compute the same digits by
+ * chance.
  */
 function isLong(number: number): boolean {
   if (Number.isSafeInteger(number)) return false;
@@ -127,8 +128,9 @@ function memberOf(original: Original | undefined, name: string): Original | unde
 }
 
 /**
- * Clears `isCertain` if an array may have been reordered. Positions are still trusted if the existing items are unchanged (appending is
- * allowed), or if only one item was edited and its high-precision numbers are unchanged.
+ * Clears `isCertain` if an array may have been reordered. Positions are still trusted in two cases:
+ * - the existing items are unchanged, although new ones may have been appended;
+ * - only one item was edited, and its high-precision numbers are unchanged.
  */
 function checkedOrder(part: object, original: Original | undefined): Original | undefined {
   if (original?.isCertain !== true || !Array.isArray(part) || !Array.isArray(original.value)) return original;

@@ -1,6 +1,6 @@
 /**
- * Client-side failover and retries. A request goes to one node after another until it succeeds: first to the replicas of its
- * key (`replica-routing.ts`), then to the configured nodes.
+ * Client-side failover and retries. A request is sent to one node after another until it succeeds: first to the replicas of its key
+ * (`replica-routing.ts`), then to the configured nodes.
  *
  * - A read fails over after any network or server error.
  * - A write fails over if it was certainly not applied: the connection was refused, or the node replied `not-applied`. It also fails over
@@ -67,7 +67,7 @@ export interface Failure {
   readonly retryOf?: string | undefined;
   /** The causal context to send with the retry, so that it replaces any sibling that this attempt has written. */
   readonly context?: string | undefined;
-  /** Whether the node replied `not-applied`. That reply also holds for the earlier attempts in the request's `X-Retry-Of`. */
+  /** Whether the node replied `not-applied`. If so, the earlier attempts listed in the request's `X-Retry-Of` were not applied either. */
   readonly isSaidToBeNowhere?: boolean;
 }
 
@@ -78,7 +78,7 @@ const defaultTimeoutMs = 10_000;
  */
 const attemptMsMax = 3_000;
 const slowBytesPerMs = 100;
-/** Timeout of `sendToFirst`. It is short because those requests are only an optimisation. */
+/** Timeout of `sendToFirst`. It is short because that request is only an optimisation. */
 const firstAnswerMsMax = 500;
 /** Timeout of `GET /ring`. It is short because a request to an unresponsive node keeps the process from exiting until the timeout. */
 const ringMsMax = 1_000;
@@ -124,8 +124,9 @@ export class Failover {
   /** The total number of responses received from any node. */
   #answers = 0;
   /**
-   * The offset from the monotonic clock (`now`) to the nodes' wall clock. It is estimated from the timestamp of the last acknowledged
-   * write, and initially from the local wall clock. It is reset to undefined if a node wrongly sees a deadline as expired.
+   * The offset from the monotonic clock (`now`) to the nodes' wall clock. The first estimate comes from the local wall clock, and later
+   * ones from the timestamps of acknowledged writes. It is reset to undefined if a node rejects a write as too late before the client has
+   * timed out.
    */
   #nodesAheadMs: number | undefined;
   /** The nodes' wall clock minus the local wall clock. Unlike `now`, the wall clock keeps running while the machine sleeps. */
@@ -185,7 +186,7 @@ export class Failover {
     const { now } = this.#environment;
     const deadline = this.deadlineAfter(request.timeoutMs);
     let restMs = restMsMin;
-    /** `retryOf` holds the ids of earlier attempts that may have been applied. `isAnyLost` is set if such an attempt has no id. */
+    /** `retryOf` holds the ids of earlier attempts that may have been applied. `isAnyLost` is set if one of those attempts has no id. */
     let retryOf: string | undefined;
     let isAnyLost = false;
     let context: string | undefined;
@@ -201,7 +202,7 @@ export class Failover {
       const remainingMs = deadline - now();
       const attempt = this.#probedAttempt(node, request, { remainingMs, round, retryOf, context });
       const answer = await attempt.catch((reason: unknown) => {
-        // The caller aborted the call. If no response has arrived meanwhile, this node may be hung, so switch to the next node.
+        // The caller aborted the call. If no node has responded since this attempt began, this node may be hung, so switch to the next one.
         if (this.#answers === answersBefore) this.#leave(node);
         throw reason;
       });
@@ -300,7 +301,7 @@ export class Failover {
     const probe = { method: 'GET', path: '/health', signal: request.signal };
     const answer = await this.#attempt(node, probe, { remainingMs, round });
     // Skip the node only after a network error, a timeout or a proxy's 5xx. A node that reports itself unhealthy may still coordinate
-    // writes, and a 4xx may only mean that a proxy does not forward `/health`.
+    // writes. A 4xx may mean only that a proxy does not forward `/health`.
     if ('error' in answer && answer.isWorthAnother && !isOfNode(answer.error))
       return { error: withOutcome(answer.error, 'not-applied'), isWorthAnother: true };
     return await this.#attempt(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
@@ -324,7 +325,7 @@ export class Failover {
     try {
       const response = await this.#environment.fetch(base + path, {
         method,
-        // Ask for errors as JSON. A value is returned with its stored content type.
+        // Ask for errors as JSON. Values are still returned with their stored content type.
         headers: {
           Accept: 'application/json, */*;q=0.5',
           ...login,
@@ -353,7 +354,8 @@ export class Failover {
       }
       const bytes = new Uint8Array(await response.arrayBuffer());
       const { status, headers: answered } = response;
-      // Only a 404 with `X-Replicas-Answered` means that the key does not exist. Any other 404 is from a proxy or for an unknown path.
+      // Only a 404 with `X-Replicas-Answered` means that the key does not exist. Any other 404 comes from a proxy, or means that the path
+      // is unknown.
       const isRead =
         !isWrite &&
         (status === 304 ||
@@ -448,8 +450,8 @@ interface Endings {
 const endingsBySignal = new WeakMap<AbortSignal, Endings>();
 
 /**
- * Calls back when the signal aborts, and returns a function that unregisters the callback. All calls with
- * the same signal share one listener, because Node 20 and 22 warn about more than ten.
+ * Calls back when the signal aborts, and returns a function that unregisters the callback. All calls with the same signal share one
+ * listener, because Node 20 and 22 warn when a signal has more than ten listeners.
  */
 function whenAborted(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => undefined;

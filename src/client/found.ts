@@ -13,7 +13,7 @@ export interface Found<Value> {
   readonly value: Value;
   /** The version id. Pass it as `ifVersion` for a compare-and-set, or as `after` to order a later write after this version. */
   readonly version: string;
-  /** When the value expires, as Unix time in milliseconds by the nodes' clocks. Absent if it has no TTL. */
+  /** When the value expires, as Unix time in milliseconds, according to the nodes' clocks. Absent if it has no TTL. */
   readonly expiresAtMs?: number;
   /** The causal context, present only for keys that keep siblings. To replace this value, pass it as `context` to the next write. */
   readonly context?: string;

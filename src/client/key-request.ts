@@ -27,8 +27,8 @@ export async function sendForKey(failover: Failover, request: KeyRequest): Promi
     throw new TypeError('fetch cannot request the keys "." and "..": it treats them as relative paths');
   }
   const path = `/kv/${encoded}${parameters.length === 0 ? '' : `?${parameters.join('&')}`}`;
-  // Writes with `If-Match` are safe to retry, because a replaced version never matches again. So are writes with a causal context, because
-  // they replace only the siblings in that context.
+  // Writes with `If-Match` are safe to retry, because a replaced version never matches again. Writes with a causal context are also safe,
+  // because they replace only the siblings in that context.
   const isRepeatable =
     request.isRepeatable ?? (headers['If-Match'] !== undefined || options.context !== undefined);
   return await failover.send({ method, path, key, headers, body, signal, timeoutMs, isRepeatable });

@@ -96,7 +96,7 @@ function whatToTry(cluster: LocalCluster): readonly string[] {
     read,
     `  ${printedCommand('start', last.id, ...options)}`,
     '',
-    `Watch it in a browser: ${urlOf(clientAddressOf(first))}`,
+    `Watch the cluster in a browser: ${urlOf(clientAddressOf(first))}`,
     '',
     'Stop all nodes, keeping their data:',
     `  ${printedCommand('down', ...options)}`,

@@ -1,8 +1,8 @@
 /**
  * The maintenance commands. Each runs a long job on the nodes, and exits with code 1 if the job does not complete.
  *
- * - `repair` runs anti-entropy immediately, in both directions, even between replicas that are believed to be in sync. A node fetches only
- *   the records that it is missing, so the command runs on every node, one at a time.
+ * - `repair` runs anti-entropy immediately and in both directions, even between replicas that are believed to be in sync. A node fetches
+ *   only the records that it is missing, so the command runs on every node, one at a time.
  * - `scrub` reads and verifies all records, and replaces corrupt records with copies from other replicas.
  * - `compact` reclaims the disk space of superseded and purged versions.
  */
@@ -115,7 +115,7 @@ async function scrub(ids: readonly string[], options: InspectOptions): Promise<v
   failIfAny(await Promise.allSettled(nodes.map((node) => scrubNode(node, status))));
 }
 
-/** Scrubs one node, and waits until any corrupt records are repaired. `status` is the command line suggested in the error message. */
+/** Scrubs one node, and waits until any corrupt records are repaired. `status` is the command line that the error message suggests. */
 async function scrubNode(node: InspectedNode, status: string): Promise<void> {
   const before = await ask(node, 'GET /debug/ae');
   let shownBytes = 0;

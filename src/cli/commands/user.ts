@@ -1,4 +1,6 @@
-/** `mini-dynamo user`: adds, removes and lists the users of a cluster, in its nodes file. */
+/**
+ * `mini-dynamo user`: adds, removes and lists the users of a cluster. They are stored in the nodes file, or in a users file that it names.
+ */
 
 import { fstatSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
@@ -106,7 +108,7 @@ async function add(given: string, options: AddOptions): Promise<void> {
   });
   if (token !== undefined) say(token);
   remark(
-    `${name} was saved to ${stored.path}. Running nodes reload the file within seconds; copy it to the other machines.`,
+    `${name} was saved to ${stored.path}. Copy the file to the other machines. Nodes reload it within seconds.`,
   );
   if (![...users.values()].some((other) => other.admin === true)) {
     const place = into === defaultConfigPath ? [] : ['--into', into];
@@ -164,10 +166,10 @@ async function remove(given: string, { from }: { readonly from: string }): Promi
     if (others.size > 0) return others;
     throw new CommandFailure(
       `${name} is the last user, and removing it would disable authentication. ` +
-        `To disable it, delete "users" from ${from} and restart the nodes.`,
+        `If that is intended, delete "users" from ${from} and restart the nodes.`,
     );
   });
-  remark(`${name} was removed. Running nodes reload the file within seconds; copy it to the other machines.`);
+  remark(`${name} was removed. Copy the changed file to the other machines. Nodes reload it within seconds.`);
 }
 
 async function list({ from }: { readonly from: string }): Promise<void> {

@@ -12,7 +12,7 @@ import { waitUntil } from '../../program/wait-until.ts';
 
 /** Maximum wait for hinted handoff or repair, which usually takes seconds. */
 const healBoundMs = 30_000;
-/** The number of writes that n3 misses while it is down. The original Go implementation's demo uses the same number. */
+/** The number of writes that n3 misses while it is down. The demo of the original Go implementation uses the same number. */
 const missedWrites = 51;
 const keptKeys = 100;
 

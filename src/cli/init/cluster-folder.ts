@@ -33,7 +33,7 @@ type Files = Readonly<Record<string, string>>;
 type SharedFiles = Readonly<Record<'nodes.json' | 'users.json' | 'ca.crt' | 'admin.env', string>>;
 
 const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
-/** The minimum partition count. It is enough for dozens of machines, because the count cannot be changed later. */
+/** The minimum partition count. The count cannot be changed later, so even the minimum is enough for dozens of machines. */
 const partitionsMin = 256;
 const partitionsOfMachine = 32;
 
@@ -76,7 +76,7 @@ export async function createCluster(
   await create(folder, files);
 }
 
-/** Writes the folders of machines that join the running cluster: new machines, or known machines with an empty disk. */
+/** Writes a folder for each machine that will join the running cluster. The machine may be new, or a known machine with an empty disk. */
 export async function addMachines(
   folder: string,
   machines: readonly Machine[],
@@ -224,8 +224,8 @@ function listText(entries: readonly unknown[]): string {
 }
 
 /**
- * Whether the nodes file lists the machine. Throws `UsageFailure` if it is listed with a different address, because the other machines
- * would keep connecting to the old address.
+ * Whether the nodes file lists the machine. Throws `UsageFailure` if the file gives the machine a different address, because the other
+ * machines would keep connecting to the old address.
  */
 function isKnown({ name, address }: Machine, listed: readonly Machine[]): boolean {
   const known = listed.find((other) => other.name === name);

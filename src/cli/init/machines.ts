@@ -43,7 +43,9 @@ function parseMachine(word: string): Machine {
   const parsed = parseAddress(/:\d*$/.test(bracketed) ? bracketed : `${bracketed}:${defaultPort}`);
   if (!parsed.ok || !hostPattern.test(parsed.address.host)) {
     const allowed = parsed.ok ? 'a host name or an IP address' : parsed.allowed;
-    throw new UsageFailure(`${word}: the address must be ${allowed}. Write a machine as store-1=10.0.0.1.`);
+    throw new UsageFailure(
+      `${word}: the address must be ${allowed}. Specify each machine as name=address, such as store-1=10.0.0.1.`,
+    );
   }
   const { address } = parsed;
   if (at < 0 && isIP(address.host) !== 0)

@@ -1,8 +1,8 @@
 /**
  * Chooses a node for `put`, `get`, `delete` and `why`, sends the request and reports errors.
  *
- * Any node can coordinate a request, so the command uses the first node in the nodes file that responds to a probe. It probes first because
- * it cannot retry a write on another node: a node that did not reply may still have applied the write.
+ * Any node can coordinate a request, so the command probes the nodes in the nodes file and uses the first one that responds. The probe is
+ * needed because a write cannot be retried on another node: a node that did not reply may still have applied the write.
  */
 
 import { Command } from 'commander';
@@ -56,7 +56,8 @@ export async function chooseNode(options: ClientOptions): Promise<Address> {
   if (options.addr !== undefined) return options.addr;
   const settings = await readNodesFileOrDefault(options.config);
   const candidates = options.node === undefined ? startedNodes(settings) : [nodeOf(settings, options.node)];
-  // `--node` may name a single worker, so use its own address. Otherwise use the client address that a node's workers share.
+  // `--node` may name a single worker, so use that worker's own address. Without `--node`, use the client address that a node's workers
+  // share.
   const addressOf = (node: ClusterNode): Address =>
     options.node === undefined ? clientAddressOf(node) : node.address;
   const probed = await firstAnswering(candidates.map(addressOf));
@@ -90,8 +91,8 @@ export interface KeyReply {
 }
 
 /**
- * Sends a request for a key. Returns the reply if the request succeeded or a GET found no key; throws `CommandFailure`
- * otherwise.
+ * Sends a request for a key. Returns the reply if the request succeeded, or if it was a GET for a missing key. Otherwise throws
+ * `CommandFailure`.
  */
 export async function sendKeyRequest(
   options: ClientOptions,

@@ -15,8 +15,8 @@ export function clusterCommand(name: string): Command {
 }
 
 /**
- * Sets the umask so that only the current system user can read files created by the command or by the nodes that it starts. Anyone who can
- * read the data files can bypass the store's access control.
+ * Sets the umask so that the files of the command, and of the nodes that it starts, are readable only by the current system user. Anyone
+ * who can read the data files can bypass the store's access control.
  */
 export function withPrivateFiles(command: Command): Command {
   return command.hook('preAction', () => void process.umask(0o077));

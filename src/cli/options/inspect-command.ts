@@ -39,7 +39,9 @@ export async function findMember({ config, dataDir, addr }: InspectOptions): Pro
   return new AnyMember([addr], { nodes: [], tls: undefined });
 }
 
-/** Creates the client from a nodes file. Its modules are imported lazily, because they load slowly and `health` does not need them. */
+/**
+ * Creates the client from a nodes file. The client's modules are imported lazily, because they load slowly and `health` does not need them.
+ */
 async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
   const { AnyMember } = await import('./any-member.ts');
   const { firstAnswering } = await import('../../program/api-client/node-choice.ts');
@@ -64,7 +66,7 @@ export async function chooseNodes(
   return nodes.map(({ id, address, worker }) => ({ name: id, address, node: worker?.node }));
 }
 
-/** The current members, as reported by any node of the nodes file. Falls back to the file's nodes if none replies. */
+/** The current members, as reported by any node listed in the nodes file. If no node replies, returns the listed nodes. */
 async function membersNow(settings: ClusterSettings): Promise<readonly ClusterNode[]> {
   try {
     return (await (await memberOf(settings)).cluster()).nodes;

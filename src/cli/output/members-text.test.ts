@@ -125,7 +125,7 @@ test('a plan names the nodes that join and leave, and the data that moves', () =
   );
   assert.equal(
     planSentence(many),
-    'n5 replaces n1, n2 leaves, n3 is removed, n4 gets weight 2, n4 is in zone b: 192 of 768 copies move',
+    'n5 replaces n1, n2 leaves, n3 is removed, n4 gets weight 2, n4 moves to zone b: 192 of 768 copies move',
   );
   assert.equal(isEmptyPlan(many), false);
   assert.equal(isEmptyPlan(plan([row('n1', 256, 256)], { moving: 0 })), true);

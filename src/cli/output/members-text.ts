@@ -36,7 +36,10 @@ export function levelText({ level, members }: ClusterPage): string {
     : `The cluster has compatibility level ${level}. To reach level ${latest}, upgrade ${behind.join(', ')}.`;
 }
 
-/** Shows the cluster id, or why none is assigned yet. Undefined if the cluster's compatibility level does not support cluster ids. */
+/**
+ * Shows the cluster id, or explains why none is assigned yet. Returns undefined if the cluster's compatibility level does not support
+ * cluster ids.
+ */
 export function clusterIdText({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
   if (clusterId !== null) return `The cluster id is ${clusterId}.`;
   if (level < levelFor.clusterIds) return undefined;
@@ -88,7 +91,7 @@ function wishText(wish: NonNullable<Member['wish']>): string {
   if (go !== undefined) return go === 'leave' ? 'to leave' : 'to be removed';
   return [
     ...(weight === undefined ? [] : [`to get weight ${weight}`]),
-    ...(zone === undefined ? [] : [`to be in zone ${zone === '' ? 'none' : zone}`]),
+    ...(zone === undefined ? [] : [`to move to zone ${zone === '' ? 'none' : zone}`]),
   ].join(' and ');
 }
 
@@ -114,7 +117,7 @@ function changesIn({ members }: PlanPage): string {
     if (go !== undefined) return [go === 'leave' ? `${node} leaves` : `${node} is removed`];
     return [
       ...(weight === undefined ? [] : [`${node} gets weight ${weight}`]),
-      ...(zone === undefined ? [] : [`${node} is in zone ${zone === '' ? 'none' : zone}`]),
+      ...(zone === undefined ? [] : [`${node} moves to zone ${zone === '' ? 'none' : zone}`]),
     ];
   });
   return [...new Set(changes)].join(', ');

@@ -27,7 +27,7 @@ export interface MemberState {
   readonly spare?: SpareAnswer | undefined;
 }
 
-/** Formats a command line for the same cluster. */
+/** Formats a `mini-dynamo` command line that addresses the same cluster as this `status` command. */
 type Command = (...words: readonly string[]) => string;
 
 /** Returns one sentence per suggested action, the most urgent first. */
@@ -79,7 +79,7 @@ function absenceAdvice(members: readonly MemberState[], command: Command): reado
 function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
   if (healthCode === undefined) return [];
   if (healthCode === 'DISK_FULL') return [`Add disk space on ${id}, or delete keys.`];
-  if (healthCode === 'DISK_SLOW') return [`Move other programs off the disk of ${id}, or replace the disk.`];
+  if (healthCode === 'DISK_SLOW') return [`Stop other programs' I/O on ${id}'s disk, or replace the disk.`];
   if (healthCode.startsWith('CLOCK')) return [`Correct the clock of ${id} (NTP).`];
   return [`See the log of ${id} for the cause of ${healthCode}.`];
 }
@@ -90,7 +90,7 @@ function upkeepAdvice(
   nowMs: number,
 ): readonly string[] {
   const removed = ring?.removed ?? [];
-  // `remove` accepts node ids, so skip a worker (such as `n1-2`) if its node is also in the list.
+  // `remove` accepts node ids, so skip a worker (such as `n1-2`) if its node (`n1`) was removed too.
   const awaited = removed.filter(
     (one) => !removed.some((other) => one.replace(/-\d+$/, '') === other && other !== one),
   );
@@ -120,11 +120,11 @@ function healingAdvice({ id, ae, hints }: MemberState, command: Command): readon
   const isBehind = ae !== undefined && (!ae.evidence.complete || ae.owners.some(({ level }) => !level));
   const automatic =
     ae?.enabled === false
-      ? `Anti-entropy is off at ${id}, so repair`
-      : 'Anti-entropy brings the replicas in sync. To repair';
+      ? `Anti-entropy is off at ${id}, so repair the replicas`
+      : 'Anti-entropy brings the replicas in sync. To repair them';
   const waiting = (ae?.foreign?.records ?? 0) + (ae?.foreign?.hints ?? 0);
   return [
-    ...(isBehind ? [`${automatic} them now: ${command('repair')}`] : []),
+    ...(isBehind ? [`${automatic} now: ${command('repair')}`] : []),
     ...(waiting > 0
       ? [`Wait until ${id} has handed its records to their new owners. Progress: ${command('members')}`]
       : []),

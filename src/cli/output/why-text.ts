@@ -62,7 +62,7 @@ function isOfInterest(node: Node): boolean {
 
 function rowOf(node: Node): readonly string[] {
   const { id, role, copy } = node;
-  // A node that may have lost writes is not authoritative ("does not vouch"): its lack of a copy does not prove that the key is absent.
+  // A node that may have lost writes is not authoritative ("does not vouch"). If it has no copy, the key may still exist.
   const remark = node.witness === false ? ' (does not vouch)' : '';
   if (node.state !== 'answered') return [id, role, node.state, '-', '-', '-', '-'];
   if (node.failure !== null) return [id, role, node.failure, '-', '-', '-', '-'];

@@ -1,8 +1,8 @@
 /**
  * Controls one worker thread of the simulator. The thread receives a block of seeds, runs and checks each seed, and reports the results.
  *
- * If a seed times out or crashes the thread, for example by running out of memory, it is reported as a violated guarantee. The next block
- * then runs in a new thread.
+ * A seed may time out, or crash the thread (for example, by running out of memory). Both are reported as a violated guarantee. The next
+ * block then runs in a new thread.
  */
 
 import { extname } from 'node:path';
@@ -18,7 +18,7 @@ export interface SeedTask {
   readonly count: number;
   /** Overrides the fault plan that would be generated from each seed. */
   readonly plan: SwarmPlan | undefined;
-  /** Runs every seed divisible by this number twice and compares the traces; 0 for none. */
+  /** Every seed that is divisible by this number is run twice, and the two traces are compared. 0 turns this check off. */
   readonly twiceOneIn: number;
 }
 
@@ -38,7 +38,9 @@ export type SeedMessage =
   | { readonly kind: 'judged'; readonly report: SeedReport }
   | { readonly kind: 'done' };
 
-/** The time limit per seed. The slowest seeds need a few seconds of CPU time, so even on a busy machine only a hung run reaches it. */
+/**
+ * The time limit per seed. The slowest seeds need a few seconds of CPU time, so even on a busy machine only a hung run reaches the limit.
+ */
 const seedTimeoutMs = 600_000;
 
 // The worker script is a `.ts` file in a checkout, and a `.js` file in the published package.

@@ -20,7 +20,9 @@ export interface SweepOptions {
   readonly jobs: number;
   readonly plan: SwarmPlan | undefined;
   readonly twiceOneIn: number;
-  /** Names of coverage counters that must become nonzero. Extra seeds run until all of them are nonzero, up to 400 seeds in total. */
+  /**
+   * Names of coverage counters that must become nonzero. If one is still zero after `seeds` seeds, more seeds are run, up to 400 in total.
+   */
   readonly until?: readonly string[];
   readonly onProgress?: (totals: SweepTotals) => void;
   /** Creates a runner for blocks of seeds. The default runner uses a worker thread. */
@@ -42,9 +44,7 @@ export interface SweepResult {
   readonly totals: SweepTotals;
   /** The report of the lowest seed that violated a guarantee, if any. */
   readonly failure: SeedReport | undefined;
-  /**
-   * A hash (16 hex digits) of the traces of all seeds: the same on every machine and with any number of threads.
-   */
+  /** A hash (16 hex digits) of the traces of all seeds. It is the same on every machine and with any number of threads. */
   readonly digest: string;
 }
 

@@ -1,7 +1,8 @@
 /**
  * The worker thread of `simulate`. It runs and checks one block of seeds at a time, and posts a report for each seed.
  *
- * A simulation run is a single synchronous call. It needs a separate thread to use another core, and so that a hung run can be terminated.
+ * A simulation run is a single synchronous call. Running it in a separate thread puts it on another core, and allows a hung run to be
+ * terminated.
  */
 
 import { parentPort } from 'node:worker_threads';

@@ -30,7 +30,8 @@ export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Pr
       try {
         if (failure === undefined) writeSync(file, piece);
       } catch (error) {
-        // Throw after the run. An exception thrown here would be attributed to the simulated node that emitted the event.
+        // Keep the error, and throw it after the run. An exception thrown here would be attributed to the simulated node that emitted the
+        // event.
         failure = error;
       }
       piece = '';

@@ -20,10 +20,13 @@ import { remark, say } from '../../program/terminal.ts';
 
 /** To check determinism, one seed in twenty is run twice, and both traces must have the same hash. */
 const twiceOneIn = 20;
-/** A run of at least this many seeds fails unless it reaches every code path in `rarePaths`. A miss means that the faults are too weak. */
+/**
+ * With at least this many seeds, the command fails unless every code path in `rarePaths` is reached. A path that is never reached means
+ * that the injected faults are too weak.
+ */
 const seedsForRarePaths = 200;
 const rarePaths = scenarios.flatMap((scenario) => scenario.rarePaths);
-/** The interval between progress lines, when standard error is a terminal and when it is not. */
+/** The interval between progress lines. It is shorter if standard error is a terminal. */
 const terminalEveryMs = 500;
 const otherwiseEveryMs = 10_000;
 

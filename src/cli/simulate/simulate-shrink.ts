@@ -1,4 +1,4 @@
-/** `simulate --shrink`: searches for a smaller scenario that violates the same guarantee, on all cores. */
+/** `simulate --shrink`: searches for a smaller scenario that still violates the same guarantee. The search uses all cores. */
 
 import { writeFile } from 'node:fs/promises';
 
@@ -57,7 +57,7 @@ export async function shrinkFailure(options: {
 }
 
 /**
- * Tries `seedsPerPlan` seeds, and returns the lowest with which the plan violates the guarantee. Choosing the lowest makes the result
+ * Tries `seedsPerPlan` seeds, and returns the lowest seed that makes the plan violate the guarantee. Choosing the lowest makes the result
  * independent of thread scheduling.
  */
 async function failingSeed(options: {

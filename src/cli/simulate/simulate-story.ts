@@ -1,6 +1,6 @@
 /**
- * `simulate --story`: plays a story (a scripted failure scenario), or a run that was shared from the playground, and prints its trace
- * hash.
+ * `simulate --story`: plays a story (a scripted failure scenario) or a run that was shared from the playground. Then prints the hash of the
+ * run's trace.
  */
 
 import { fileURLToPath } from 'node:url';
