@@ -1,6 +1,6 @@
 /**
- * Polls the node on behalf of a view. Only one request is in flight at a time, so requests do not pile up on a slow node, and late replies
- * are not discarded. Failed reads are retried. Polling pauses while the page is hidden.
+ * Polls the node on behalf of a view. Only one request is in flight at a time, so requests do not pile up on a slow node, and a newer poll
+ * never makes a slow reply obsolete. Failed reads are retried. Polling pauses while the page is hidden.
  */
 
 import { useEffect, useState } from 'preact/hooks';
@@ -17,7 +17,9 @@ export interface Reading<Value> {
   readonly show: (value: Value) => void;
 }
 
-/** Calls `read` on mount and whenever one of `inputs` changes. If `everyMs` is given, repeats the read that long after each reply. */
+/**
+ * Calls `read` on mount and whenever one of `inputs` changes. If `everyMs` is given, waits that long after each reply and then reads again.
+ */
 export function useReading<Value>(
   read: () => Promise<Value>,
   inputs: readonly unknown[],

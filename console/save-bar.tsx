@@ -32,7 +32,7 @@ export function SaveBar({
   readonly changes: readonly Change[];
   /** Whether the current value has been loaded. Saving is disabled until then. */
   readonly isReady: boolean;
-  /** Whether the user typed the changes. False if the console proposed them, in which case leaving the key needs no warning. */
+  /** Whether the user typed the changes. False if the console proposed them; the user can then leave the key without a warning. */
   readonly isTyped?: boolean;
   /** Why the changes cannot be saved yet. */
   readonly problem?: string;

@@ -5,7 +5,7 @@ import { fieldsOf, isError, listOf, runAll, textOf, wordOf, type Reply, type Wor
 export interface Group {
   readonly name: string;
   readonly pending: number;
-  /** The number of entries not yet delivered to the group; null if deleted entries make it unknown. */
+  /** The number of entries not yet delivered to the group; null if it cannot be computed because entries were deleted. */
   readonly lag: number | null;
   readonly consumers: readonly { readonly name: string; readonly pending: number; readonly idleMs: number }[];
 }
@@ -34,8 +34,8 @@ export const entriesAtOnce = 100;
 const heldMax = 50;
 
 /**
- * Reads a page of entries backwards from the id `from`, and all consumer groups. Pending entries are read only for the group `wanted`,
- * which defaults to the first group that has any.
+ * Reads all consumer groups, and a page of entries going backwards from the id `from`. Pending entries are read only for the group
+ * `wanted`, which defaults to the first group with pending entries.
  */
 export async function readStream(name: string, from: string, wanted: string): Promise<Stream> {
   const key = wordOf(name);

@@ -16,7 +16,7 @@ import { sizeOf } from './text.ts';
 const wholeBytesMax = 256 * 1024;
 const beginningBytes = 16 * 1024;
 
-/** A version of the value as read from the node. Saving replaces only this version, and preserves its content type and expiry. */
+/** A version of the value as read from the node. Saving replaces only this version, and keeps the value's content type and expiry. */
 interface Stored {
   readonly shown: string;
   readonly etag: string;
@@ -26,13 +26,13 @@ interface Stored {
   readonly type: string | undefined;
   readonly expiresAt: string | null;
   readonly lineEnd: string;
-  /** The original style of single-line JSON that is shown pretty-printed. Saving restores this style. */
+  /** If single-line JSON is shown pretty-printed, its original style (compact or spaced). Saving restores this style. */
   readonly lineStyle: LineStyle | undefined;
   readonly canEdit: boolean;
   readonly about: string;
 }
 
-/** The edited text, and the version that was shown when editing began. Saving is conditional on that version. */
+/** The edited text, and the version that was shown when editing began. A save succeeds only if that version is still current. */
 interface Draft {
   readonly text: string;
   readonly over: Stored | undefined;
@@ -192,7 +192,7 @@ function decoded(value: Uint8Array): string | undefined {
   }
 }
 
-/** Replaces the version that was read, or creates a new key. Throws a `Refusal` with status 412 if the key has changed. */
+/** Replaces the version that was read, or creates a new key. Throws a `Refusal` with status 412 if the key has changed since the read. */
 async function write(
   name: string,
   text: string,

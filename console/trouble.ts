@@ -32,7 +32,7 @@ export interface Trouble {
 }
 
 const minuteMs = 60_000;
-/** Failures are reported as ongoing if the latest occurred within this period. */
+/** Failures are reported as ongoing if the latest failure is more recent than this. */
 const goesOnMs = 10_000;
 const clientsMax = 3;
 
@@ -144,7 +144,8 @@ function whatIsDown({ members, quorum: { n, r, w }, read, write }: ClusterFigure
     Number.isFinite(shortestMs) && shortestMs >= 1_000 ? `Down for ${durationOf(shortestMs)}. ` : '';
   const fails = failingOf({ read, write });
   const works = `Reads and writes continue through ${joined(up)}.`;
-  // Warn if one more node failure would break the quorum. With more nodes than replicas that depends on the key, so there is no warning.
+  // Warn if one more node failure would break the quorum. If there are more nodes than replicas, the answer depends on the key, so no
+  // warning is shown.
   const isLast = members.length <= n && up.length - 1 < Math.max(r, w) && up.length > 1;
   const next = isLast ? ' If one more node stops, requests will fail.' : '';
   return {

@@ -31,7 +31,8 @@ interface BackupOptions extends ClientOptions {
 }
 
 /**
- * The backoff between attempts doubles from the minimum to the maximum. The default of four retries is enough to wait out a node restart.
+ * The backoff between attempts starts at `pauseMsMin`, and doubles up to `pauseMsMax`. The default of four retries is enough to wait out a
+ * node restart.
  */
 const pauseMsMin = 1_000;
 const pauseMsMax = 60_000;
@@ -135,8 +136,8 @@ async function attempt(folder: string, options: BackupOptions): Promise<void> {
 }
 
 /**
- * Returns the members that are up. Every acknowledged write is on W nodes, so together these members have all acknowledged writes if fewer
- * than W are down. Throws otherwise.
+ * Returns the members that are up. Every acknowledged write is on W nodes, so if fewer than W members are down, the others together have
+ * all acknowledged writes. Throws if W or more members are down.
  */
 async function membersUp(
   asked: InspectedNode,
@@ -146,7 +147,8 @@ async function membersUp(
   if (members.length === 1) return [asked];
   const known = new Map<string, Address>();
   if (options.addr === undefined) {
-    // Resolve addresses through the nodes file, because its TLS certificates also apply to members that joined after it was written.
+    // Resolve addresses through the nodes file, so that they use its TLS certificates. The certificates also apply to members that joined
+    // after the file was written.
     const file = await readNodesFileOrDefault(options.config);
     const { nodes } = await new AnyMember([asked.address], file).cluster();
     for (const { id, address } of nodes) known.set(id, address);

@@ -107,7 +107,7 @@ async function victimsOf(cluster: LocalCluster, node: ClusterNode): Promise<read
 }
 
 /**
- * Returns the hints to print after "n1 was not running": which data folder was searched, and which of the nodes are running from a
+ * Returns the lines to print after "n1 was not running". They say which data folder was searched, and which of the nodes are running from a
  * different folder.
  */
 async function whereElse(
@@ -134,7 +134,8 @@ async function elsewhere(
   if (typeof log !== 'string') return undefined;
   const folder = dirname(log);
   const answers = `${nameOf(node)} is still running, with its data in ${folder}`;
-  // Only `up` and `start` name the data folder after the node. If the name differs, there is no command to suggest.
+  // Only `up` and `start` name the data folder after the node. A folder with another name was not set up by those commands, so there is no
+  // stop command to suggest.
   if (basename(folder) !== node.id) return answers;
   const place = ['--config', cluster.configPath, '--data-dir', dirname(folder)];
   return `${answers}. To stop it, run: ${printedCommand(command, node.id, ...place)}`;

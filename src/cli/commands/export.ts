@@ -83,7 +83,7 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
     output.end();
     await finished(output);
   } else if (file !== undefined) {
-    // A full disk may have left a partial line. Remove it, or it would corrupt the first line of a resumed export.
+    // A full disk may have left a partial line. Remove it, since a resumed export would append its first line to that fragment.
     await truncate(file, wholeBytes);
   }
   remark(`${keys} keys exported`);

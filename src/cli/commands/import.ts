@@ -116,7 +116,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   failUnlessDone(result);
   // An incremental AOF is empty if the server has had no writes since its last AOF rewrite.
   const mayBeEmpty = areForeign || options.from > 1 || file?.endsWith('.incr.aof') === true;
-  // Only warn about empty input, since exporting an empty cluster produces an empty file.
+  // Empty input causes a warning, not an error, since exporting an empty cluster produces an empty file.
   if (!mayBeEmpty && sumOf(counts) === 0) remark('The input is empty.');
   if (counts.refused === 0) return;
   const text =

@@ -105,7 +105,7 @@ async function add(folder: string, machines: readonly Machine[], hosts: readonly
   sayInstallations(folder, machines);
   const config = ['--config', join(folder, 'nodes.json')];
   say(
-    '\nA new machine owns no data after it joins. Plan a rebalance, or use it to replace another machine:\n',
+    '\nA new machine owns no data after it joins. Plan a rebalance, or have the new machine replace an old one:\n',
   );
   say(`  export "$(cat ${quoted(join(folder, 'admin.env'))})"`);
   say(`  ${printedCommand('plan', ...config)}`);

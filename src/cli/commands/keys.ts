@@ -33,7 +33,7 @@ export const putCommand = withExamples(
     )
     .option(
       '--context <context>',
-      'the causal context of a read; the write replaces the siblings that this read returned',
+      'the causal context of a read; the write replaces the siblings returned by that read',
       parseHeaderText,
     )
     .option('--w <count>', 'write quorum: replicas that must acknowledge the write', parseInteger(1, 256))

@@ -87,7 +87,7 @@ export async function createProgram(asked?: string): Promise<Command> {
         '  $ mini-dynamo put greeting hello\n' +
         '  $ mini-dynamo get greeting',
     );
-  // `regions` and its subcommands have options with the same names. Positional parsing assigns each option to the command before it.
+  // `regions` and its subcommands have options with the same names. Positional parsing assigns each option to the command that it follows.
   if (asked === 'regions') root.enablePositionalOptions();
   const all = Object.entries(groups).flatMap(([heading, commands]) =>
     Object.entries(commands).map(([name, load]) => ({ heading, name, load })),

@@ -22,7 +22,8 @@ const settleMsMax = 30_000;
 export const regionsCommand = withExamples(
   inspectCommand('regions')
     .description('list the regions (remote clusters that replicate the same keys) and their replication lag')
-    // `regions`, `add` and `remove` all accept options such as `--addr`, so each option must go to the command before it.
+    // `regions`, `add` and `remove` all accept options such as `--addr`. Positional parsing assigns each option to the command that it
+    // follows.
     .enablePositionalOptions()
     .action(show)
     .addCommand(
@@ -74,7 +75,7 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
   const home = here ?? ours.here;
   if (home === null) throw new UsageFailure('The local region has no name yet: set one with --here <name>.');
   const other = { name: home, ...ours.offer };
-  // Configure the empty region first: it stops accepting writes, and waits for this region.
+  // Configure the new, empty region first. It then stops accepting writes, and waits for the local region.
   await there.ask('POST /cluster/regions', { here: name, home, is_empty: true, other });
   const follower = { name, ...theirs.offer };
   await member.ask('POST /cluster/regions', { here: home, home, is_empty: false, other: follower });
@@ -83,7 +84,10 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
   );
 }
 
-/** Whether all nodes are up and have fetched their partitions, no rebalance or key migration is running, and the cluster has an id. */
+/**
+ * Whether the cluster is stable: it has an id, all its nodes are up and have fetched their partitions, and no rebalance or key migration is
+ * running.
+ */
 async function isSettled(member: AnyMember): Promise<boolean> {
   const { page } = await member.cluster();
   const areWhole = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);

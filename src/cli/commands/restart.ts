@@ -132,7 +132,7 @@ class RollingRestart {
     );
     if (this.#isInterrupted) throw interrupted();
     if (answer?.possible === false) {
-      throw new CommandFailure(`${node.id} cannot be restarted without failed requests: ${told}.`);
+      throw new CommandFailure(`${node.id} cannot be restarted without causing requests to fail: ${told}.`);
     }
     if (!isOver) {
       throw new CommandFailure(

@@ -56,7 +56,7 @@ export const restoreCommand = withExamples(
     )
     .option(
       '--overwrite',
-      'with --merge: also overwrite newer values, and restore keys that were deleted since',
+      'with --merge: also overwrite newer values, and restore keys that were deleted after the backup',
     )
     .option('--partial', 'restore even if nodes are missing from the backup; some writes may then be missing')
     .option(

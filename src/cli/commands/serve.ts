@@ -2,8 +2,8 @@
  * `mini-dynamo serve`: runs one node, or one worker of a node (`serve-workers.ts`), in the foreground.
  *
  * SIGINT and SIGTERM shut the node down cleanly within a timeout: it stops accepting requests, finishes those in flight and closes its
- * store with a checkpoint. A second signal makes it exit immediately. After a failed fsync of the log it exits with code 1, because the
- * page cache may no longer match the disk. SIGHUP reloads certificates and users, and reopens the log file (`hangup.ts`).
+ * store with a checkpoint. A second signal makes it exit immediately. After a failed fsync of the write-ahead log, the node exits with code
+ * 1, because the page cache may no longer match the disk. SIGHUP reloads certificates and users, and reopens the log file (`hangup.ts`).
  */
 
 import { availableParallelism } from 'node:os';
@@ -54,7 +54,10 @@ import { say } from '../../program/terminal.ts';
 import { openWorkerChannel, tellFailure } from '../../server/worker-channel.ts';
 import { checkWorkerFolders } from '../../server/worker-folders.ts';
 
-/** The shutdown timeout. It must expire before a supervisor kills the node: `down` does so after 20 s, Docker Compose after 30 s. */
+/**
+ * The shutdown timeout. It must expire before a supervisor kills the node. `mini-dynamo down` kills it after 20 s, and Docker Compose after
+ * 30 s.
+ */
 const stopBoundMs = 15_000;
 /** Time allowed for replying to waiting clients before the process exits after a failed fsync. */
 const lastAnswersMs = 1_000;
@@ -88,7 +91,7 @@ export const serveCommand = withExamples(
     .option('--zone <name>', 'with --join: the failure domain of this node')
     .option(
       '--weight <number>',
-      'with --join: its share of the data, relative to the other nodes',
+      "with --join: this node's share of the data, relative to the other nodes",
       parseWeight,
     )
     .option('--durability <level>', durabilityForm, parseDurabilityOption)
@@ -156,7 +159,7 @@ async function serveHere(options: ServeOptions): Promise<void> {
   }
   const { dataDirectory, config } = settings;
   await checkWorkerFolders({ dataDirectory, workers: 1, hasCopies: config.quorum.n > 1 });
-  // `--worker` on a node with only one worker means that the node is embedded in an application (`start-node.ts`).
+  // If a node with only one worker is started with `--worker`, it is embedded in an application (`start-node.ts`).
   if (isWorker) return await serveAsWorker(settings, own);
   await untilStopped(settings, own, askedBySignal());
   // Exit explicitly, so that leftover handles such as keep-alive timers cannot delay the exit.
@@ -211,8 +214,8 @@ function askedBySignal(): Asking {
 /**
  * Listens for a worker's stop request, which may come from a signal, from the parent process, or from both.
  *
- * An embedded node ignores signals, and runs until the application stops it or exits. A service manager signals both processes at the same
- * time, and the application may still need the node to finish its work.
+ * An embedded node ignores signals, and runs until the application stops it or exits. A service manager signals the application and the
+ * node at the same time, but the application may still need the node while it shuts down.
  */
 function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProcess): Asking {
   const isInside = workers === 1;

@@ -26,7 +26,7 @@ export const settingsCommand = withExamples(
     )
     .option(
       '--groups <list>',
-      'key groups, each stored as one record: {} for keys that share a {tag}, or key prefixes; a group cannot be removed',
+      'key groups, each stored as one record. List key prefixes, or {} to group keys by their {tag}. A group cannot be removed',
       parseList,
     )
     .option(

@@ -63,7 +63,8 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
   refuseNewNodes(cluster, ids);
   const { started, alreadyRunning } = await bringUp(cluster, chosenNodes(cluster, ids), options.wait).catch(
     async (error: unknown) => {
-      // Remove the empty folders again. A folder marks its node as local, but the node may be running from another data directory.
+      // Startup failed, so remove the empty folders that were just created. A leftover folder would mark its node as local, although the
+      // node may be running from another data directory.
       for (const folder of renewed) await rmdir(folder).catch(() => undefined);
       throw error;
     },
@@ -85,7 +86,10 @@ async function waitUntilSeen(cluster: LocalCluster): Promise<void> {
   (await waitUntilConnected(running, readyWaitMs)).forEach(remark);
 }
 
-/** Adds the removed members listed in `ids` to the cluster's nodes. A removed member may be started to hand over unreplicated records. */
+/**
+ * Adds the removed members listed in `ids` to the cluster's nodes. The user may start a removed member so that it can hand over its
+ * unreplicated records.
+ */
 function withRemoved(cluster: LocalCluster, ids: readonly string[]): LocalCluster {
   const { settings, file, record } = cluster;
   const isAsked = ({ id, node = id }: ClusterMember): boolean =>
@@ -137,7 +141,7 @@ async function joinAll(ids: readonly string[], options: StartOptions): Promise<r
   return joining;
 }
 
-/** Warns if the node is running but cannot reach a quorum. This means that its peers are down, so the command does not fail. */
+/** Warns if the node is running but cannot reach a quorum. The command does not fail, since the cause is that the node's peers are down. */
 async function remarkUnlessReady(node: ClusterNode): Promise<void> {
   let reason = '';
   const ready = await waitUntil(
