@@ -2,7 +2,7 @@
  * A distributed lock: a value that is written only if the key is absent, and that expires unless it is renewed.
  *
  * The value is the holder's unique name. A client holds the lock only after an acknowledged write. If a write gets no response, the client
- * reads the key. If the key contains its own name, the client rewrites the key with a compare-and-set.
+ * reads the key. If the client finds its own name there, it rewrites the key with a compare-and-set.
  *
  * A stalled process cannot notice in time that its lock has expired. To guard against this, the protected resource must reject any fencing
  * token lower than the highest it has seen (Kleppmann, "How to do distributed locking", 2016).
@@ -56,7 +56,7 @@ const waitMsDefault = 10_000;
 const lookMsMax = 500;
 /** Maximum backoff between attempts to renew or release the lock. */
 const retryMsMax = 100;
-/** Maximum time spent on releasing a lock. If that fails, the lock expires by its TTL. */
+/** Maximum time spent on releasing a lock. A lock that is not released in this time expires at the end of its TTL. */
 const releaseMsMax = 3_000;
 /**
  * Minimum timeout of one request. Request timeouts are a fraction of the TTL, to leave time for failover, but must still be long enough for
@@ -197,8 +197,8 @@ class LockHolder {
   }
 
   /**
-   * Cleans up after a failed `acquire`. If an unacknowledged write did take the lock, releases it, so that other clients need not wait for
-   * its TTL. Never rejects.
+   * Cleans up after a failed `acquire`. An unacknowledged write may have taken the lock. If so, this method releases the lock, so that
+   * other clients need not wait for it to expire. Never rejects.
    */
   async withdraw(): Promise<void> {
     if (!this.#isUnsure) return;
@@ -214,7 +214,10 @@ class LockHolder {
     }
   }
 
-  /** How much longer the work may safely run: the time until the lock can expire, minus a quarter of the TTL for the work to stop. */
+  /**
+   * How much longer the work may safely run: the time until the lock can expire, minus a margin for stopping the work. The margin is a
+   * quarter of the TTL.
+   */
   get #safeMs(): number {
     return this.#failover.remainingMs(this.#deadline) - this.#ttlMs / 4;
   }

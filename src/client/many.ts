@@ -14,7 +14,7 @@ export async function eachOnItsOwn<Key, Item extends { readonly key: Key }, Resu
   work: (item: Item) => Promise<Result>,
 ): Promise<OutcomeOf<Key, Result>[]> {
   const outcomes: OutcomeOf<Key, Result>[] = [];
-  // All workers share this iterator, so each item is processed once.
+  // All concurrent `takeNext` loops share this iterator, so each item is processed once.
   const waiting = items.entries();
   const takeNext = async (): Promise<void> => {
     for (const [index, item] of waiting) {

@@ -20,7 +20,7 @@ export function stamp<Value>(value: Value, replaced?: Stamped<unknown>): Stamped
   return { value, at: Math.max(Date.now(), (replaced?.at ?? 0) + 1) };
 }
 
-/** Last write wins: returns the value with the latest timestamp, and drops the rest. Clock skew can pick the wrong value. */
+/** Last write wins: returns the value with the latest timestamp, and drops the rest. With clock skew, an older value may win. */
 export function lastWriter<Value>(values: readonly Stamped<Value>[]): Stamped<Value> | undefined {
   let last: Stamped<Value> | undefined;
   for (const stamped of values) {

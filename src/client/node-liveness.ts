@@ -20,9 +20,9 @@ export class NodeLiveness {
   readonly #isProbing: boolean;
 
   /**
-   * If the runtime reports refused connections, a node is probed only at first contact and after a failure, and only if the client has
-   * another node to fail over to. The probe is still useful there: it detects a frozen node, or a dead node if a wrapper around `fetch`
-   * hides the cause of errors.
+   * If the runtime reports refused connections, a node is probed only at first contact and after a failure. Such probes are sent only if
+   * the client has another node to fail over to. They are still useful because they detect a frozen node. They also detect a dead node when
+   * a wrapper around `fetch` hides the cause of errors.
    */
   constructor(client: { readonly nodeCount: number; readonly usesPlatformFetch: boolean }) {
     this.#isProbing = !reportsRefusals || (client.usesPlatformFetch && client.nodeCount > 1);

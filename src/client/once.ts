@@ -1,5 +1,6 @@
 /**
- * The idempotency record of `once`: the result of a transaction, stored under the call's id in the same transaction.
+ * The idempotency record of `once`. It holds the result of a transaction. The transaction itself writes the record, with the call's id as
+ * the key.
  *
  *   {"result":{"at":"2026-01-01T00:00:00.000Z"},"result_types":{"members":{"at":{"type":"Date"}}}}
  *
@@ -28,7 +29,7 @@ interface OnceRecord {
 }
 
 const recordType = 'application/json';
-/** Maximum backoff before an attempt with an unknown outcome is retried. */
+/** Maximum backoff before retrying an attempt whose outcome is unknown. */
 const restMsMax = 250;
 
 /** Node's `Buffer` class; undefined in browsers. */

@@ -112,7 +112,9 @@ export interface LimitOptions extends Omit<RequestOptions, 'mode'> {
 }
 
 export interface CommandOptions extends Omit<RequestOptions, 'mode'> {
-  /** With `bytes`, all strings in the reply are returned as bytes. By default, bytes are returned only for invalid UTF-8. */
+  /**
+   * With `bytes`, all strings in the reply are returned as bytes. By default, only strings that are not valid UTF-8 are returned as bytes.
+   */
   readonly as?: 'bytes';
 }
 
@@ -185,9 +187,9 @@ const allNames: ReadonlySet<string> = new Set(
 const typoLengthMin = 6;
 
 /**
- * Throws a `TypeError` if a field looks like a misspelling of an option that is not set. For example, with `ttl` instead of `ttlMs`, a
- * value would silently never expire. Other unknown fields are ignored, because programs may share one options object among methods, or pass
- * their whole configuration.
+ * Throws a `TypeError` if a field looks like a misspelt option, unless the correctly spelt option is also set. For example, with `ttl`
+ * instead of `ttlMs`, a value would silently never expire. Other unknown fields are ignored, because programs may share one options object
+ * among methods, or pass their whole configuration.
  */
 export function checkOptions(call: keyof typeof optionsOf, options: object): void {
   const given = options as Readonly<Record<string, unknown>>;

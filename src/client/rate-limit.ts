@@ -2,8 +2,8 @@
  * A fixed-window rate limiter: a counter that expires at the end of the window.
  *
  * The counter counts down from zero, because `add` can enforce a minimum but not a maximum. `add` sets the expiry only when it creates the
- * counter. So a counter may have no expiry, if it was reset with `put`, or too late an expiry, if it was created with a longer window. The
- * client corrects the expiry in both cases, so that a limit never blocks forever.
+ * counter. So a counter that was reset with `put` may have no expiry, and one that was created with a longer window may expire too late.
+ * The client corrects the expiry in both cases, so that a limit never blocks forever.
  */
 
 import type { Failover } from './failover.ts';
@@ -25,7 +25,7 @@ export interface LimitRule {
   readonly perMs: number;
 }
 
-/** The operations on a limiter's key. If its condition does not hold, an operation rejects with the outcome `conflict`. */
+/** The operations on a limiter's key. An operation whose condition does not hold rejects with the outcome `conflict`. */
 export interface LimitCounter {
   /** Subtracts one and returns the new value. The condition is that the new value is at least `least`. */
   readonly decrement: (least: number, ttlMs: number) => Promise<number>;
@@ -50,7 +50,7 @@ export async function countUse(counter: LimitCounter, failover: Failover, rule: 
     const found = await counter.read();
     if (found === undefined && count === 0) return refused(perMs);
     if (found === undefined) continue;
-    // The window started no later than the last counted use, so it ends at most `perMs` after that write. The expiry and the write time
+    // The window started no later than the counter's last write, so it ends at most `perMs` after that write. The expiry and the write time
     // both come from the nodes, so the local clock does not matter.
     const { expiresAtMs = Infinity } = found;
     const endMs = Math.min(expiresAtMs, writtenAtMsOf(found.version) + perMs);
@@ -84,7 +84,7 @@ function ignoreConflict(error: unknown): undefined {
   throw error;
 }
 
-/** Validates a rule. Plain JavaScript may pass environment variables, which are strings or undefined. */
+/** Validates a rule. JavaScript callers may pass the values of environment variables, which are strings or undefined. */
 function checkedRule(rule: Readonly<Record<keyof LimitRule, unknown>>): LimitRule {
   const [count, perMs] = [numberOf(rule.count), numberOf(rule.perMs)];
   if (!Number.isSafeInteger(count) || count < 0)

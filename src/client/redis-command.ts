@@ -71,7 +71,7 @@ export async function runCommand(
   };
   const body = JSON.stringify({ commands: [words.map(jsonOfArgument)] });
   const headers = { 'Content-Type': 'application/json' };
-  // Guess the key for routing: it is the first argument of most commands. A wrong guess only costs a round trip.
+  // Guess the key for routing. In most commands, the key is the first argument. A wrong guess costs only one extra round trip.
   const word = words[/^(?:eval|evalsha|fcall)(?:_ro)?$/.test(name) ? 3 : 1];
   const key = typeof word === 'string' || word instanceof Uint8Array ? word : undefined;
   const request = { method: 'POST', path: '/commands', key, headers, body, isRead, failureIn };
@@ -101,8 +101,8 @@ function jsonOfArgument(word: unknown, at: number): string | { readonly base64: 
 }
 
 /**
- * Extracts the reply from a response. Returns undefined if a redirect turned the POST into a GET, whose response is the list of commands.
- * Throws if the body is not JSON.
+ * Extracts the reply from a response. Returns undefined if a redirect turned the POST into a GET, because `GET /commands` only lists the
+ * commands. Throws if the body is not JSON.
  */
 function replyIn({ body }: Sent): JsonReply | undefined {
   const { replies } = JSON.parse(new TextDecoder().decode(body)) as { replies?: readonly JsonReply[] };

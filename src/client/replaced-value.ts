@@ -1,9 +1,10 @@
 /**
- * Decoding and encoding for a read-modify-write. The new value keeps the content type, the expiry and the exact numbers of the old value.
+ * Decoding and encoding for a read-modify-write. The new value keeps the old value's content type and expiry. JSON numbers that the update
+ * leaves unchanged keep their original digits.
  *
  * Two kinds of value are rejected, because the update would corrupt them:
- * - A string written by a Redis client, unless `as` is set. It has no content type and would be decoded as bytes, so arithmetic or `{
- *   ...cart }` would produce garbage.
+ * - A string written by a Redis client, unless `as` is set. It has no content type and would be decoded as bytes, so arithmetic or object
+ *   spreading would produce garbage.
  * - A Redis collection, such as a hash, set or list. It is served as JSON, and writing that JSON back would replace the collection.
  */
 

@@ -2,9 +2,9 @@
  * Token-aware routing: sends a request to the replicas of its key. An atomic update takes one round trip if a replica coordinates it, and
  * two otherwise. Also, updates of a hot key are fast only if all clients send them to the same node.
  *
- * The ring is fetched in the background, so no call waits for it. Routing is enabled only if the configured address belongs to a cluster
+ * The ring is fetched in the background, so no call waits for it. Routing is enabled only if the configured address is that of a cluster
  * member. Any other address is assumed to be a proxy, which the client must not bypass. The client routes to a member only after the member
- * has confirmed its address and cluster id, and stops routing to it when a request fails.
+ * has confirmed its address and cluster id, and stops doing so when a request to that member fails.
  */
 
 import { parseRing, replicasOf, type Ring } from './ring.ts';

@@ -1,4 +1,7 @@
-/** The response to `GET /ring`, which maps keys to replicas. A stale or wrong ring only costs round trips: any node serves any key. */
+/**
+ * The response to `GET /ring`, which maps keys to replicas. A stale or wrong ring costs only extra round trips, because any node can serve
+ * any key.
+ */
 
 import { partitionOf, tokenOf } from '../core/ring/token.ts';
 

@@ -7,7 +7,7 @@ const { navigator, process, Deno } = globalThis as {
 };
 
 /**
- * True in workerd (Cloudflare Workers), where timers and connections are dropped when the incoming request that started them finishes. A
+ * True in workerd (Cloudflare Workers). That runtime drops timers and connections at the end of the incoming request that started them. A
  * client call must therefore never wait for a timer or connection that another call has started.
  */
 export const isolatesRequests: boolean = navigator?.userAgent === 'Cloudflare-Workers';

@@ -51,7 +51,7 @@ export function withOutcome(
   return new StoreError(code, message, { acknowledged, required, retryAfterMs, cause, outcome });
 }
 
-/** The error for a redirected `POST`: `fetch` follows it with a `GET`, which succeeds but writes nothing. */
+/** The error for a redirected `POST`. `fetch` follows the redirect with a `GET`, which succeeds but writes nothing. */
 export function redirected(status: number): StoreError {
   const message = 'a redirect turned this write into a read: connect directly to the redirect target';
   return new StoreError(`HTTP_${status}`, message, { outcome: 'not-applied' });

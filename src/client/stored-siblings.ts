@@ -30,10 +30,11 @@ export function storedSiblingsOf(answer: Sent): StoredSiblings {
 }
 
 /**
- * Chooses the error to report when `merge` read a 404 and its write then failed. The cause may be that siblings are not enabled for the
- * key, which a 404 does not reveal. Such a key rejects an empty causal context with `BAD_REQUEST`, but a write can get that code for other
- * reasons too. So `readWithEmptyContext` sends the empty context with a read. If the read is also rejected, the error is `NO_SIBLINGS`.
- * This works with nodes of every release.
+ * Chooses the error to report when the read of a `merge` returned 404 and the write then failed.
+ *
+ * Siblings may not be enabled for the key, which a 404 does not reveal. A node then rejects an empty causal context with `BAD_REQUEST`, but
+ * a write can get that code for other reasons too. To tell the cases apart, `readWithEmptyContext` sends a read with the empty context. If
+ * that read is also rejected, the error is `NO_SIBLINGS`. This works with nodes of every release.
  */
 export async function failureAfterNothing(
   error: unknown,

@@ -30,7 +30,7 @@ export interface SubscribeOptions {
 export interface Subscription {
   /** Unsubscribes, and closes the connection. */
   end(): void;
-  /** Resolves when the subscription is closed. The value is the error if the cluster rejected the subscription, and otherwise undefined. */
+  /** Resolves when the subscription is closed: with the error if the cluster rejected the subscription, and otherwise with undefined. */
   readonly ended: Promise<StoreError | undefined>;
 }
 
@@ -43,12 +43,12 @@ interface EventFields {
   readonly message_base64?: string;
 }
 
-/** Minimum interval between connections, in case a proxy accepts each stream and closes it immediately. */
+/** Minimum interval between connection attempts, in case a proxy accepts each stream and closes it immediately. */
 const connectionMsMin = 1_000;
 const finalCodes =
   /^(?:BAD_REQUEST|FOREIGN_PAGE|KEY_TOO_LARGE|LOGIN_REQUIRED|NOT_FOUND|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
-/** Opens a subscription. Resolves once it is active, and so receives messages published on any node. */
+/** Opens a subscription, and resolves once it is active. From then on, the listener receives messages published on any node. */
 export async function openSubscription(
   failover: Failover,
   path: string,

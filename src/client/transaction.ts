@@ -115,7 +115,7 @@ export class OpenTransaction implements Transaction {
     return !this.isChanged && this.#read.size <= 1;
   }
 
-  /** Whether the commit is safe to retry. It is if it changes an existing key, because that key's version can match only once. */
+  /** Whether the commit is safe to retry. A commit that changes an existing key is safe, because that key's version can match only once. */
   get isRepeatable(): boolean {
     return [...this.#changes.keys()].some((path) => this.#read.get(path)?.found !== undefined);
   }

@@ -1,5 +1,5 @@
 /**
- * Per-key queues that serialise the optimistic updates of all clients in a process, so that they do not conflict with each other. An
+ * Per-key queues that prevent conflicts between the optimistic updates of all clients in a process, by running them one at a time. An
  * `UpdateLock` is an in-process lock on a set of keys.
  *
  * The locks are only an optimisation. A lock on a key expires after `updateLockMsMax`, even if its holder is still working or is still

@@ -22,9 +22,9 @@ const coveringPrefixesMax = 100;
 const coveringLengthMax = 256;
 
 /**
- * The request bodies to try, from the most specific to the broadest. The broadest covers all keys that the user may read. The fallbacks are
- * needed because a node may reject a request that is too large, or that has a prefix to which the user has only partial read access.
- * Returns an empty list if nothing is watched.
+ * Returns the request bodies to try, from the most specific to the broadest, or an empty list if nothing is watched. The broadest covers
+ * all keys that the user may read. The fallbacks are needed because a node may reject a request: it may be too large, or the user may be
+ * allowed to read only some of the keys under one of its prefixes.
  */
 export function watchRequestsOf(watched: readonly Watched[]): readonly string[] {
   const keys = [...new Set(watched.flatMap((each) => ('keys' in each ? each.keys : [])))];
@@ -37,7 +37,7 @@ export function watchRequestsOf(watched: readonly Watched[]): readonly string[] 
   return exact.length > bodyLengthMax ? wider : [exact, ...wider];
 }
 
-/** Truncates keys and prefixes to the maximum length that leaves at most `coveringPrefixesMax` distinct prefixes. */
+/** Truncates keys and prefixes to a common length: the longest for which at most `coveringPrefixesMax` distinct prefixes remain. */
 function coveringPrefixes(names: readonly string[]): readonly string[] {
   let covering = [''];
   for (let length = 1; length <= coveringLengthMax; length++) {

@@ -13,7 +13,7 @@ import type { Watched } from './watch-request.ts';
 export interface WatchTools {
   readonly failover: Failover;
   readonly changed: ChangedKeys;
-  /** Reads a key. `known` is the last ETag seen, and the response is 304 if it is still current. */
+  /** Reads a key. `known` is the last ETag seen. If that ETag is still current, the response is 304. */
   readonly look: (key: Key, known: string | undefined) => Promise<Sent>;
   /** Lists the keys with this prefix. */
   readonly list: (prefix: string) => AsyncIterable<Key>;
@@ -38,8 +38,10 @@ const expiryCheckMsMax = 1_000;
 
 /**
  * Yields a read response for each key, and then another whenever a key changes, at most once per `everyMs`. Yields an error if the first
- * read of a key fails, or if a later read fails permanently. A prefix watch reports a key only after the key exists. If its first key
- * listing fails, the error is yielded with the prefix as the key.
+ * read of a key fails, or if a later read fails permanently.
+ *
+ * A prefix watch reports a key only after the key exists. If the first attempt to list the keys fails, the error is yielded with the prefix
+ * as the key.
  */
 export async function* statesOf(
   tools: WatchTools,

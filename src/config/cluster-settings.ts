@@ -65,7 +65,7 @@ export interface ClusterSettings {
   /** Whether Redis clients may delete all keys with `FLUSHALL`. */
   readonly redisFlush: boolean;
   /**
-   * How a Redis transaction that spans key groups is handled. `all` runs it atomically, `batch` runs its plain reads and writes
+   * How to handle a Redis transaction that spans key groups. `all` runs it atomically, `batch` runs its plain reads and writes
    * individually, and `one-key` rejects it.
    */
   readonly redisTransactions: 'all' | 'batch' | 'one-key';

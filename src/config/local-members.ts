@@ -22,8 +22,8 @@ export interface LocalMembers {
 }
 
 /**
- * Reads the membership from the data folders under `dataRoot`. `founding` is the fingerprint of the nodes file. It identifies the cluster's
- * records if the folders of all initial members have been deleted.
+ * Reads the membership from the data folders under `dataRoot`. `founding` is the fingerprint of the nodes file. If the folders of all
+ * initial members have been deleted, this fingerprint is used to recognise the cluster's records.
  */
 export async function localMembers(
   file: FileNodes,

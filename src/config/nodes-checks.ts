@@ -166,7 +166,7 @@ export function warningsOf(file: NodesFile): string[] {
     const nodes = file.nodes.length === 1 ? 'is one node' : `are ${file.nodes.length} nodes`;
     warnings.push(
       `n is ${n} and there ${nodes}: workers of one machine hold several copies of a key, ` +
-        'and all are lost if that machine fails',
+        'and all those copies are lost if that machine fails',
     );
   }
   for (const { prefix } of file.caches ?? []) {

@@ -44,7 +44,10 @@ export async function readNodesFile(path: string, self?: string): Promise<Cluste
   return withLocalCertificate(settings, self);
 }
 
-/** Records which node's TLS files this machine has: `self`, or else the first node whose files exist here. */
+/**
+ * Sets `localNode`, the node whose TLS files are on this machine. It is `self` if given, and otherwise the first node whose files exist
+ * here.
+ */
 function withLocalCertificate(settings: ClusterSettings, self: string | undefined): ClusterSettings {
   const { tls, nodes } = settings;
   if (tls === undefined) return settings;
@@ -69,8 +72,8 @@ async function readUsersFile(path: string): Promise<UsersSettings> {
 }
 
 /**
- * Parses and validates the text of a nodes file; `path` names the file in messages. If the file refers to a separate users file, that file
- * is not read, and the result has an empty user list, which rejects all clients. Throws `CONFIG_INVALID`.
+ * Parses and validates the text of a nodes file; `path` names the file in messages. A separate users file is not read: the result then has
+ * an empty user list, so all clients are rejected. Throws `CONFIG_INVALID`.
  */
 export function parseNodesFile(text: string, path: string): ClusterSettings {
   const fields = parseJson(text, path);

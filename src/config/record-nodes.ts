@@ -31,8 +31,8 @@ export function nodesOfRecord(
 
 /**
  * Converts members to nodes, with addresses that a CLI command on this machine can reach. Nodes in containers have host names that do not
- * resolve outside the container network, so commands must use their published ports. If all nodes in the file are published on the same
- * host, nodes that joined later are assumed to be published on that host too.
+ * resolve outside the container network, so commands must use the ports that the containers publish. If all nodes in the file are published
+ * on the same host, nodes that joined later are assumed to be published on that host too.
  */
 export function nodesFromHere(members: readonly ClusterMember[], file: FileNodes): readonly ClusterNode[] {
   const listed = members.flatMap((member) => {
@@ -102,7 +102,7 @@ export function settingsDifferenceOf(
   return `${path ?? 'The nodes file'} ${differences.join(', and ')}. Change the cluster-wide value with "mini-dynamo settings"`;
 }
 
-/** The fingerprint of the initial configuration that a nodes file describes, which identifies its cluster. */
+/** Computes the fingerprint of the initial configuration in a nodes file. This fingerprint identifies the cluster. */
 export function foundingOf({ nodes, config: { partitions, quorum } }: ClusterSettings): number {
   return foundingRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n }).founding;
 }

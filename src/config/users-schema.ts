@@ -1,5 +1,5 @@
 /**
- * The schema of the users, which are listed by name in the nodes file or in a separate file:
+ * The schema for user accounts, which are listed by name in the nodes file or in a separate file:
  *
  *   "users": { "alice": { "password": "$scrypt$…", "write": ["cart/"] }, "ops": { "token": "$sha256$…", "admin": true } }
  *

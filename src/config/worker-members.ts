@@ -3,8 +3,8 @@
  *
  * A node with `"workers": 3` becomes three members. The first has the id of the node, so that a node keeps its data when workers are added.
  * The others are `<id>-2` and `<id>-3`. All workers listen for clients on `addr`. For peers and operators, worker 1 listens on `peerAddr`,
- * and the other workers on the following ports. All of this is derived from the node's entry in the nodes file, so every node of the
- * cluster computes the same members.
+ * and each further worker listens on the next higher port. All of this is derived from the node's entry in the nodes file, so every node of
+ * the cluster computes the same members.
  *
  * Workers share the zone of their node, so the replicas of a key are placed on different machines if there are enough machines. If the file
  * defines no zones, each machine is its own zone.
@@ -27,7 +27,7 @@ export interface NodeEntry {
 
 /** Expands node entries into members, one per worker, in file order. Throws `CONFIG_INVALID` if the worker settings are invalid. */
 export function membersOf(entries: readonly NodeEntry[]): ClusterNode[] {
-  // Only clusters with workers default to one zone per machine. Doing so in other clusters would move their existing keys.
+  // The default of one zone per machine applies only to clusters with workers. In other clusters, it would move existing keys.
   const machinesAreZones = entries.some(hasWorkers);
   return entries.flatMap((entry) => {
     const zone = entry.zone ?? (machinesAreZones ? entry.id : '');
@@ -72,7 +72,7 @@ export function workerProblems(entry: NodeEntry): string[] {
   if (entry.peerAddr === undefined) {
     problems.push(
       `peerAddr is missing; a node with workers needs one: the host:port on which ${entry.id} listens for peers. ` +
-        `Its other workers use the following ports`,
+        `Each further worker uses the next higher port`,
     );
   } else if (entry.peerAddr.port + workers - 1 > portMax) {
     problems.push(

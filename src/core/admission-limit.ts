@@ -39,7 +39,7 @@ export const admissionBounds: AdmissionBounds = {
 
 /** The target latency as a multiple of the baseline. */
 const targetFactor = 3;
-/** Maximum target latency. For a high baseline, the maximum is `leastTargetFactor` times the baseline instead. */
+/** Maximum target latency, unless `leastTargetFactor` times the baseline is higher. */
 const targetMsCeiling = 250;
 const leastTargetFactor = 1.25;
 /** The limit shrinks by at most 30% per window, because a single pause can inflate the window's average latency. */

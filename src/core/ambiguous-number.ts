@@ -25,8 +25,8 @@ export function unambiguousForm({ decimal, grouped }: AmbiguousNumber): string {
 }
 
 /**
- * Returns a warning if `text` is read as a decimal fraction, but its dot could be a thousands separator. There is no warning if the value
- * with a thousands separator would exceed `max`.
+ * Returns a warning if `text` is read as a decimal fraction, but its dot could be a thousands separator. There is no warning if the second
+ * interpretation would exceed `max`.
  */
 export function fractionWarning(text: string, max = Number.POSITIVE_INFINITY): string | undefined {
   const number = ambiguousNumber(text);

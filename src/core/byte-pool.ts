@@ -21,7 +21,7 @@ export function takeBytes(length: number): Uint8Array {
     taken = 0;
   }
   const piece = new Uint8Array(slab, taken, length);
-  // Align slices to eight bytes, as arrays with their own buffer are aligned.
+  // Align each slice to eight bytes, like an array that has its own buffer.
   taken += (length + 7) & ~7;
   return piece;
 }
@@ -30,8 +30,8 @@ export function takeBytes(length: number): Uint8Array {
 const givenBackBytesMin = 32 * 1024;
 
 /**
- * Frees the memory of a large array immediately, if the array spans its whole buffer. All views of that buffer become empty. Leaving such
- * arrays to the garbage collector would keep it busy at only a few large values per second.
+ * Frees the memory of a large array immediately, if the array spans its whole buffer. All views of that buffer become empty. Without this,
+ * even a few large values per second would keep the garbage collector busy.
  */
 export function giveBack(bytes: Uint8Array | Uint32Array): void {
   const { buffer, byteLength } = bytes;

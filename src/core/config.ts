@@ -63,7 +63,7 @@ export interface Timing {
   readonly antiEntropyMs: number;
   /** How often the leader of a partition tries to raise its tombstone floor (the timestamp up to which tombstones may be purged). */
   readonly floorMs: number;
-  /** How far the tombstone floor stays behind the wall clock. A write or hint that arrives with an older timestamp may be refused. */
+  /** How far the tombstone floor stays behind the wall clock. A write or hint that is older than this when it arrives may be refused. */
   readonly floorLagMs: number;
   /** Grace period in which a removed member may return and hand off records that no other node has. Tombstones are kept until it ends. */
   readonly awaitRemovedMs: number;
@@ -134,7 +134,8 @@ export const defaultTiming: Timing = {
   peerDownAfterMs: 1_600,
   hintRetryMsMin: 200,
   hintRetryMsMax: 10_000,
-  // Replicas that have differed for less than a second just have writes in flight, so more frequent sessions would not speed up repair.
+  // A difference between replicas that is less than a second old is just a write in flight, so more frequent sessions would not speed up
+  // repair.
   antiEntropyMs: 1_000,
   // Purging tombstones is not urgent, and each attempt reads all stored versions in order to compare the replicas.
   floorMs: 60_000,

@@ -1,9 +1,9 @@
 /**
  * CRC-32 (IEEE 802.3, reflected polynomial 0xEDB88320) in plain TypeScript.
  *
- * Computes the same checksum as `zlib.crc32`, for browsers and simulations, which lack zlib. Tests use it as the reference. It processes
- * eight bytes at a time (Kounavis and Berry, "A systematic approach to building high performance software-based CRC generators", 2005),
- * which is nearly three times as fast as byte by byte.
+ * Computes the same checksum as `zlib.crc32`, for browsers and simulations, which lack zlib. Tests use this implementation as the
+ * reference. It processes eight bytes at a time (Kounavis and Berry, "A systematic approach to building high performance software-based CRC
+ * generators", 2005), which is nearly three times as fast as byte by byte.
  */
 
 /**
@@ -81,8 +81,8 @@ let latest: Uint8Array | undefined;
 let latestView: DataView | undefined;
 
 /**
- * A `DataView` reads four bytes at once, which cuts the time by a third. Creating it pays off only if one array holds hundreds of
- * records, so an array gets a view when it is checksummed twice in a row.
+ * Returns a `DataView` of an array that is checksummed at least twice in a row. A view reads four bytes at once, which cuts the time by a
+ * third. But creating a view pays off only for an array that holds hundreds of records.
  */
 function viewOfRepeated(bytes: Uint8Array): DataView | undefined {
   if (bytes !== latest) {
@@ -134,8 +134,8 @@ function timesX(polynomial: number): number {
 const factors = new Int32Array(4096);
 
 /**
- * A lookup table for multiplying by the factor of one length, `productsBytes`, with one lookup per byte of the other operand. Filling it
- * costs as much as a hundred multiplications, so it switches to another length only after 256 misses for that length.
+ * A lookup table that multiplies a CRC by the factor for the length `productsBytes`, with one lookup per byte of the CRC. Filling the table
+ * costs as much as a hundred multiplications, so it is refilled for another length only after 256 misses for that length.
  */
 const products = new Int32Array(4 * 256);
 let productsBytes = -1;

@@ -27,7 +27,7 @@ export function durationText(ms: number): string {
   return `${Math.floor(ms / unit.ms)} ${unit.name}`;
 }
 
-/** Formats a timeout to the millisecond, since it is often the remainder of a longer timeout: `2 s`, `2500 ms`. */
+/** Formats a timeout, such as `2 s` or `2500 ms`. Milliseconds are kept, because a timeout is often what remains of a longer one. */
 export function limitText(ms: number): string {
   const whole = Math.round(ms);
   return whole >= 1_000 && whole % 1_000 === 0 ? `${whole / 1_000} s` : `${whole} ms`;

@@ -1,6 +1,6 @@
 /**
- * Declarative binary codecs: each part of a message, value or file is described once, for both writing
- * and reading. Fields are listed in byte order.
+ * Declarative binary codecs: each part of a message, value or file is described once, for both writing and reading. Fields are listed in
+ * the order in which they are encoded.
  */
 
 import { FieldWriter, type FieldReader } from './field-bytes.ts';

@@ -58,8 +58,14 @@ describe('replicas', () => {
       ]);
     assert.equal(withLast(undefined), 'blocked by n2: no answer');
     assert.equal(withLast({ ...complete, isVouched: false }), 'blocked by n2: its replica may be incomplete');
-    assert.equal(withLast({ ...complete, sum: { ...sum, low: 3 } }), 'blocked by n2: differs from n1');
-    assert.equal(withLast({ ...complete, sum: { ...sum, count: 4 } }), 'blocked by n2: differs from n1');
+    assert.equal(
+      withLast({ ...complete, sum: { ...sum, low: 3 } }),
+      'blocked by n2: its replica differs from that of n1',
+    );
+    assert.equal(
+      withLast({ ...complete, sum: { ...sum, count: 4 } }),
+      'blocked by n2: its replica differs from that of n1',
+    );
     assert.equal(disagreement([{ node: n1, state: undefined }]), 'blocked by n1: no answer');
   });
 });

@@ -2,9 +2,9 @@
  * Decides how far a tombstone floor may rise, and reports what holds it back. The tombstone floor is the garbage collection watermark:
  * tombstones with timestamps up to it may be purged. All functions here are pure.
  *
- * Each member reports a closed timestamp (`promiseMs`), at or before which it will issue no new version. So no node can deliver a new
- * version that is older than both the lowest closed timestamp and the oldest hint. If all replicas also hold the same versions up to that
- * time, and none has lost data, a purged key can never reappear.
+ * Each member reports its closed timestamp (`promiseMs`): it will issue no new version at or before that time. The floor may rise to the
+ * lowest closed timestamp, but must stay below the oldest hint. No new version can then arrive below the floor. If all replicas also hold
+ * the same versions up to the floor, and none has lost data, a purged key can never reappear.
  */
 
 import type { NodeId } from './config.ts';
@@ -17,7 +17,7 @@ export type MemberAnswer =
       readonly node: NodeId;
       readonly promiseMs: number;
       readonly oldestHint: { readonly target: NodeId; readonly wallMs: number } | undefined;
-      /** Partitions that the member does not own but still holds records for. */
+      /** Partitions that the member does not own, but whose records it still holds. */
       readonly foreign: readonly number[];
     }
   | {
@@ -54,8 +54,8 @@ export function floorTarget(answers: readonly MemberAnswer[]): FloorTarget {
 }
 
 /**
- * Describes a member that holds records of a partition without owning it; empty if there is none. Such a member keeps the partition's floor
- * from rising, even if the replicas are in sync.
+ * Reports a member that holds records of a partition that it does not own. Returns an empty string if there is no such member. These
+ * records keep the partition's floor from rising, even if the replicas are in sync.
  */
 export function foreignHolder(answers: readonly MemberAnswer[], partition: number): string {
   const holder = answers.find(
@@ -82,7 +82,7 @@ export function disagreement(answers: readonly OwnerAnswer[]): string {
   }
   for (const { node, state } of answers) {
     if (state === undefined || first === undefined || !equalSums(state.sum, first.sum)) {
-      return `blocked by ${node}: differs from ${answers[0]?.node ?? 'the others'}`;
+      return `blocked by ${node}: its replica differs from that of ${answers[0]?.node ?? 'the other nodes'}`;
     }
   }
   return '';
