@@ -4,8 +4,8 @@
  *   <folder>/2026-12-26T030000Z/    a backup, named after its start time in UTC
  *   <folder>/latest                 a symlink to the newest finished backup
  *
- * Backups of a single node append the node id to both names, and form a separate series. Files with other names are never removed, and
- * old backups are removed only after a new one is finished.
+ * For backups of a single node, the node id is appended to both names, so they form a separate series. Files with other names are never
+ * removed. Old backups are removed only after a new one is finished.
  */
 
 import { existsSync } from 'node:fs';
@@ -27,7 +27,9 @@ export class BackupSeries {
     this.#suffix = node === undefined ? '' : `-${node}`;
   }
 
-  /** The folder for a backup that starts at `nowMs`. If the name is taken, the time is advanced by a second until a name is free. */
+  /**
+   * The folder for a backup that starts at `nowMs`. If the name is taken, the time is advanced one second at a time until a name is free.
+   */
   nextFolder(nowMs: number): string {
     for (let atMs = nowMs; ; atMs += 1_000) {
       const time = new Date(atMs)

@@ -3,8 +3,8 @@
  * The server side is in frontends/http/admin/consistent-cut.ts.
  *
  * The steps are `meet` (wait until all nodes are ready), `hold` (pause commits), `mark` (set the point at which each copy ends) and
- * `release` (resume commits). Transactions therefore wait for only two round trips, on connections that are already open. A node resumes
- * commits automatically after a timeout, which is derived from the round-trip time and doubles after each failed attempt.
+ * `release` (resume commits). Transactions therefore wait for only two round trips, on connections that are already open. If no `release`
+ * arrives, a node resumes commits after a timeout. The timeout is derived from the round-trip time, and doubles after each failed attempt.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,7 +22,10 @@ const triesMax = 8;
 export class CommonMoment implements Disposable {
   readonly #nodes: readonly (InspectedNode & { readonly agent: ReturnType<typeof keepAliveAgent> })[];
 
-  /** `nodes` must have started a copy for this backup. Other nodes are never contacted, since they may be copying for another backup. */
+  /**
+   * Each of `nodes` must have started a copy for this backup. Other nodes are never contacted, since they may be copying for another
+   * backup.
+   */
   constructor(nodes: readonly InspectedNode[]) {
     this.#nodes = nodes.map((node) => ({ ...node, agent: keepAliveAgent(node.address) }));
   }
@@ -34,7 +37,8 @@ export class CommonMoment implements Disposable {
   async mark(isOver: () => boolean): Promise<boolean> {
     for (let isMet = false; !isMet;) {
       const replies = await this.#send('meet');
-      // compat(0.1.0): a node without this route is in a cluster without multi-key transactions.
+      // compat(0.1.0): a node that replies 404 predates this route. Its cluster has no multi-key transactions, so no common end point is
+      // needed.
       if (replies.some(({ said }) => said.kind === 'refused' && said.status === 404)) return true;
       isMet = replies.map(({ node, said }) => toldBy(node, said).is).every(Boolean);
       if (!isMet && isOver()) return false;
@@ -66,8 +70,8 @@ export class CommonMoment implements Disposable {
   }
 
   /**
-   * Sends a step to all nodes, and returns whether all confirmed it. Throws if a node does not respond, because the request could still
-   * arrive after `release` and change the end point of that node's copy.
+   * Sends a step to all nodes, and returns whether all confirmed it. Throws if a node does not respond, because the unanswered request
+   * could still arrive after `release` and change the end point of that node's copy.
    */
   async #ask(to: MomentRequest, holdMs?: number): Promise<boolean> {
     const replies = await this.#send(to, holdMs);

@@ -1,9 +1,9 @@
 /**
  * Restores the stores in a backup to the data directories of stopped nodes.
  *
- * All files are copied and checked first, and then moved into place, so a corrupt backup or a full disk changes nothing. The files are
- * copied, not linked: the node will append to some of them. `node-state.json` is never backed up, so each node continues with a new actor
- * id (the writer's identity in version ids).
+ * All files are copied and checked before any is moved into place. So if the backup is corrupt or the disk is full, the existing data is
+ * unchanged. The files are copied, not linked: the node will append to some of them. `node-state.json` is never backed up, so each node
+ * continues with a new actor id (the writer's identity in version ids).
  */
 
 import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -23,7 +23,7 @@ import type { LongTask } from '../long-task.ts';
 export interface FolderToFill {
   readonly node: NodeBackup;
   readonly dataDirectory: string;
-  /** Whether the member is missing from the backup. It then starts empty and is rebuilt from the other nodes. */
+  /** Whether this node is missing from the backup. If so, it starts empty and is rebuilt from the other nodes. */
   readonly startsEmpty: boolean;
 }
 
@@ -38,11 +38,12 @@ export interface RestoreOptions {
   readonly task: LongTask;
 }
 
-/** The staging folder, which holds the restored files until all are copied. */
+/** The staging folder, which holds the restored files until all of them have been copied. */
 const incomingName = 'restore-under-way';
 const setAsidePrefix = 'replaced-';
 /**
- * Matches the entries of a data directory that are not part of its store, such as process files, other workers' folders and replaced data.
+ * Matches the entries of a data directory that are not part of its store, such as PID and lock files, other workers' folders, and data that
+ * an earlier restore moved aside.
  */
 const notOfStore =
   /^(?:node\.(?:log|pid)|workers\.pid|worker-|lock-|replaced-|restore-under-way$|lost\+found$)/;
@@ -154,8 +155,8 @@ function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
 }
 
 /**
- * Moves the existing data aside, and the staged files into place. The log is moved in first, because a store can be rebuilt from the
- * log alone.
+ * Moves the existing data aside, then moves the staged files into place. The store's log is moved in first, because a store can be rebuilt
+ * from its log alone.
  */
 async function moveIn(dataDirectory: string): Promise<readonly string[]> {
   const former = await storeNames(dataDirectory);

@@ -75,7 +75,10 @@ test('the backup fails if partitions move while the nodes are copied', async (t)
   const late = await startStoredNode(t, { id: 'n2', folder, members: ['n1', 'n2', 'n4'] });
   const backup = join(folder, 'backup');
   const taken = takeBackup({ folder: backup, nodes: [early, late], writeQuorum: 2, onNode: () => undefined });
-  await assert.rejects(taken, /Partitions moved while the nodes were copied, so some keys could be missing/);
+  await assert.rejects(
+    taken,
+    /Partitions moved while the nodes were being copied, so some keys could be missing/,
+  );
   assert.deepEqual(await readdir(backup), []);
   for (const { store } of [early, late]) await store.close();
 });

@@ -1,7 +1,7 @@
 /**
- * Copies the stores of running nodes to a folder. Each node makes a consistent copy in its data directory. If that directory is on
- * this machine and on the same file system, its files are hard-linked into the backup, which takes no space; otherwise they are
- * fetched from the node.
+ * Copies the stores of running nodes to a backup folder. Each node first makes a consistent copy of its store in its data directory. If
+ * that directory is on this machine and on the same file system as the backup, the copy's files are hard-linked, which uses no extra disk
+ * space. Otherwise they are fetched from the node.
  */
 
 import { link, mkdir, open, readdir, rm } from 'node:fs/promises';
@@ -67,9 +67,9 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
     const record = { ...newest.copy.record, level };
     const owners = JSON.stringify(record.owners);
     if (copies.some(({ copy }) => JSON.stringify(copy.record.owners) !== owners)) {
-      // A key may have moved from a node that was not yet copied to a node that was already copied.
+      // A key may have moved from a node that was copied later to a node that was copied earlier, and so be in neither copy.
       throw new CommandFailure(
-        'Partitions moved while the nodes were copied, so some keys could be missing.',
+        'Partitions moved while the nodes were being copied, so some keys could be missing.',
       );
     }
     const taken = copies.map(({ backup }) => backup);
@@ -99,7 +99,7 @@ interface CopiedNode {
 
 type Destination = Pick<BackupTask, 'onNode'> & { readonly backupFolder: string };
 
-/** Requests a copy from each node, coordinates a consistent cut across the copies, and collects their files. */
+/** Requests a copy from each node, makes all copies end at the same moment (consistent-cut.ts), and collects their files. */
 async function copyNodes(
   nodes: readonly InspectedNode[],
   destination: Destination,
@@ -160,7 +160,7 @@ async function takeOver(
   const folder = join(backupFolder, copy.id);
   await makeFolderOf(node, copy.id, folder);
   const linked = new Set<string>();
-  // Link all files before computing any checksum. Checksums are slow, and the node removes its copy if it is not read for a while.
+  // Link all files before computing any checksum. Checksums are slow, and the node removes its copy after a period without requests for it.
   for (const { path } of copy.files) {
     await mkdir(dirname(join(folder, path)), { recursive: true });
     if (await hasLinked(join(copy.folder, path), join(folder, path))) linked.add(path);
@@ -184,7 +184,10 @@ async function takeOver(
   return { copy, backup };
 }
 
-/** Creates the node's folder in the backup. Fails if the folder exists, since its files may be hard links to a running node's files. */
+/**
+ * Creates the node's folder in the backup. Fails if the folder already exists: its files may be hard links to a running node's files, and
+ * must not be overwritten.
+ */
 async function makeFolderOf(node: InspectedNode, id: NodeId, folder: string): Promise<void> {
   try {
     await mkdir(folder);

@@ -1,6 +1,6 @@
 /**
- * Reads the `appendonlydir` folder of Redis 7 and later, and of Valkey. Its manifest has a line for each file, with pairs of a name and a
- * value in any order:
+ * Reads the `appendonlydir` folder of Redis 7 and later, and of Valkey. Its manifest has one line per file. Each line consists of
+ * name-value pairs in any order:
  *
  *   file appendonly.aof.2.base.rdb seq 2 type b
  *
@@ -63,7 +63,7 @@ function parseLine(line: string): ManifestLine | undefined {
   const pairs = new Map<string, string | undefined>();
   for (let at = 0; at < words.length; at += 2) pairs.set(words[at]?.toLowerCase() ?? '', words[at + 1]);
   const [file, sequence = '', type = ''] = ['file', 'seq', 'type'].map((name) => pairs.get(name));
-  // A duplicate field means that a newline is missing between two lines.
+  // A duplicate field is rejected, because it means that a newline is missing between two lines.
   const isSound = pairs.size * 2 === words.length && /^\d+$/.test(sequence) && /^[bih]$/i.test(type);
   return isSound && file !== undefined
     ? { file, sequence: Number(sequence), type: type.toLowerCase() }

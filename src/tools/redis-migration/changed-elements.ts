@@ -1,6 +1,7 @@
 /**
- * Copies individual elements of large hashes, sets and sorted sets. A replicated command identifies the elements that it changes, and their
- * current values are then read from the source server. As a result, an element may be copied twice, and intermediate values may be skipped.
+ * Copies individual elements of large hashes, sets and sorted sets. A replicated command is used only to learn which elements changed.
+ * Their current values are then read from the source server. As a result, an element may be copied twice, and intermediate values may be
+ * skipped.
  *
  * The whole key must already have been copied once. It is copied in full again after a command that names no elements, such as `DEL`,
  * `ZPOPMIN` or `EXPIRE`, and after any change to a list or a stream.
@@ -98,8 +99,8 @@ export interface ElementCopying {
 }
 
 /**
- * Copies the changed elements. Returns false if the whole key has to be copied instead, because its type may have changed or the cluster
- * rejected the elements.
+ * Copies the changed elements. Returns false if the whole key has to be copied instead, because the key's type may have changed or the
+ * cluster rejected the elements.
  */
 export async function copyElements(
   { server, sender, mayRemove }: ElementCopying,

@@ -62,8 +62,8 @@ export class ChangedKeys {
     if (places === undefined || keyless.has(name)) return { keys: [] };
     const names = places.isMovable ? await this.#ask(words) : namesAt(places, words);
     const keys = names.map((key) => ({ database: this.database, key }));
-    // `MOVE` and `COPY` can write to another database. When searching for the `DB` option of `COPY`, skip the two keys, which could be
-    // named "db".
+    // `MOVE` and `COPY` can write to another database. The search for the `DB` option of `COPY` skips the two key arguments, because a key
+    // could be named "db".
     const isOption = (word: Buffer, index: number): boolean => index > 2 && /^db$/i.test(String(word));
     const other = name === 'move' ? 2 : name === 'copy' ? words.findIndex(isOption) + 1 : 0;
     const there = name === 'move' ? names[0] : names[1];

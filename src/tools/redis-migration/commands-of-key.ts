@@ -1,6 +1,6 @@
 /**
- * Converts keys to the Redis commands that create them, for `redis-cli --pipe`. All types are written as in Redis' own append-only
- * file. Streams need Redis 7, and expiring hash fields need Redis 7.4 or Valkey 9.
+ * Converts keys to the Redis commands that create them, for `redis-cli --pipe`. Each data type is written with the same commands as in
+ * Redis' own append-only file. Streams need Redis 7, and expiring hash fields need Redis 7.4 or Valkey 9.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -26,7 +26,10 @@ const entriesAtOnce = 500;
 export class CommandWriter {
   /** The database of the last key that was written. */
   #database: number | undefined;
-  /** The consumer groups and counters of each large stream that is being exported in parts. They are held until the last part arrives. */
+  /**
+   * The consumer groups and counters of each large stream that is being exported in parts. This metadata is kept until the stream's last
+   * part arrives.
+   */
   readonly #streams = new Map<string, StreamContent>();
 
   /**
@@ -108,7 +111,9 @@ function entriesOf(collection: Exclude<Collection, { readonly kind: 'stream' }>)
   }
 }
 
-/** The commands that restore a stream's counters and consumer groups. They come last, because they refer to its entries. */
+/**
+ * The commands that restore a stream's counters and consumer groups. These commands come last, because they refer to the stream's entries.
+ */
 function endOfStream(
   key: Uint8Array,
   content: StreamContent,

@@ -1,6 +1,7 @@
 /**
  * Compares a Redis server with a cluster, key by key, while both are in use. A key that differs is compared repeatedly for several seconds,
- * to allow for replication lag. It is considered equal once its value in the cluster matches any value seen on the server during that time.
+ * to allow for replication lag. The key counts as equal as soon as its value in the cluster matches any value seen on the server during
+ * that time.
  */
 
 import { createHash } from 'node:crypto';
@@ -23,7 +24,10 @@ import { shownKeyOf, type RedisKey } from './store-keys.ts';
 
 /** The default pauses between repeated comparisons of a key. They add up to 10 s. */
 const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
-/** The allowed difference between expiry times. They are derived from `PTTL`, so the two sides differ by the delay between the reads. */
+/**
+ * The allowed difference between expiry times. Each side's time is derived from `PTTL`, so the two can differ by the delay between the
+ * reads.
+ */
 const expiryToleranceMs = 1_000;
 /** Failed reads from the server are retried for 30 s in total, because the server may be busy with its own clients. */
 const retries = { triesMax: 100, pauseMs: 300 } as const;
@@ -31,7 +35,7 @@ const retries = { triesMax: 100, pauseMs: 300 } as const;
 export interface Comparison {
   readonly equal: number;
   readonly different: number;
-  /** The number of keys that never matched but kept changing on the server, so the result is inconclusive. */
+  /** The number of keys whose comparison is inconclusive: they never matched, but they kept changing on the server. */
   readonly busy: number;
 }
 

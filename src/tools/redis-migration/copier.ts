@@ -22,7 +22,7 @@ import { libraries, shownNameOf, type RedisKey } from './store-keys.ts';
 const pauseMs = 20;
 const retryMs = 300;
 const keysAtOnce = 128;
-/** Collections of at least this size are copied whole once, and after that only their changed elements are copied. */
+/** A collection of at least this size is copied in full only once. After that, only its changed elements are copied. */
 const longBytes = 64 * 1024;
 
 export interface CopierOptions {
@@ -37,7 +37,7 @@ export interface CopierOptions {
   readonly onTrouble: (error: Error) => void;
 }
 
-/** A database that needs a full scan: any of its keys may have changed, or the cluster may have extra keys. */
+/** A database that needs a full scan, because any of its keys may have changed or the cluster may have extra keys (extra-keys.ts). */
 interface Unsure {
   readonly isChanged: boolean;
   readonly since: StreamPlace;
@@ -71,7 +71,10 @@ export class Copier {
       .toSorted((one, other) => one.since.offset - other.since.offset)[0];
   }
 
-  /** Marks databases for a full scan, which looks for extra keys in the cluster. With `isChanged`, all their keys are also copied again. */
+  /**
+   * Marks databases for a full scan, which looks for extra keys in the cluster. With `isChanged`, all keys in these databases are also
+   * copied again.
+   */
   doubt(indexes: Iterable<number>, { isChanged, since }: Omit<Unsure, 'sinceMs'>): void {
     for (const index of indexes) {
       const held = this.#unsure.get(index);
@@ -159,7 +162,7 @@ export class Copier {
       }
       this.refused.delete(name);
     } catch (error) {
-      // The key belongs to another Redis Cluster shard, and is copied from that shard.
+      // The key belongs to another Redis Cluster shard. The process that follows that shard copies it.
       if (error instanceof KeyElsewhere) return;
       // Unavailability is temporary, so retry the key instead of recording it as rejected.
       if (error instanceof KeyUnavailable) throw new CommandFailure(error.message, { cause: error });
@@ -184,7 +187,7 @@ export class Copier {
   }
 
   /**
-   * Whether a key that is missing on the source server may be deleted from the cluster. False if its database may have been flushed,
+   * Whether a key that is missing on the source server may be deleted from the cluster. False if the key's database may have been flushed,
    * because the full scan then decides which keys to delete.
    */
   async #mayRemove(database: number): Promise<boolean> {

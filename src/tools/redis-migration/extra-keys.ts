@@ -1,7 +1,7 @@
 /**
- * Finds extra keys: keys that exist in the cluster but not on the source Redis server. The cluster may hold their last copy, because the
- * server may have restarted empty or from an old snapshot, been flushed, or been replaced. So if there are more extra keys than ordinary
- * deletes can explain, the user must confirm their deletion.
+ * Finds extra keys: keys that exist in the cluster but not on the source Redis server. The cluster may hold the last copy of such a key:
+ * the server may have been flushed, replaced, or restarted empty or from an old snapshot. So if there are too many extra keys for ordinary
+ * deletes to explain, the user must confirm their deletion.
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
@@ -30,9 +30,9 @@ export interface ExtraKeysOptions {
   readonly acceptsLoss: boolean;
 }
 
-/** After the first sync, the maximum extra keys to delete without confirmation, as a fraction of the server's key count. */
+/** The maximum number of extra keys that may be deleted without confirmation, as a fraction of the server's key count. */
 const untoldShareMax = 0.1;
-/** On the first sync, the maximum extra keys to delete without confirmation, as a fraction of the server's key count. */
+/** The stricter limit that replaces `untoldShareMax` on the first sync. */
 const foreignShareMax = 0.01;
 
 export class ExtraKeys {
@@ -53,8 +53,8 @@ export class ExtraKeys {
    * Finds the extra keys in the given databases, and returns the keys to delete. Throws `LossUnconfirmed` if deleting them needs
    * confirmation.
    *
-   * `unreadBytes` is the size of the part of the replication stream that was missed. Each missed delete command contained its key, so
-   * missed deletes can explain the extra keys if the total length of their names is at most `unreadBytes`.
+   * `unreadBytes` is the size of the part of the replication stream that was missed. A delete command contains the name of its key. So if
+   * the names of the extra keys total at most `unreadBytes`, missed deletes can explain them.
    */
   async find(
     databases: ReadonlySet<number>,

@@ -5,8 +5,8 @@
  * stream, a node or this program, keys that may have been missed are copied again. The replication position is saved in the cluster, but
  * only after all changes before that position have been copied.
  *
- * The cluster may hold the only remaining copy of the data. So if the server restarts empty or with old data, the follower changes
- * nothing in the cluster until the user confirms.
+ * The cluster may hold the only remaining copy of the data. So if the server restarts empty or with old data, the follower changes nothing
+ * in the cluster until the user passes `--accept-loss`.
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
@@ -48,7 +48,7 @@ const saveEveryMs = 1_000;
 const silentMsMin = 3_000;
 /** If the cluster rejects more keys than this, the replication position is no longer saved, and a restart needs a full sync. */
 const refusedMax = 1_000;
-/** If the server has less than this fraction of its previous key count after a reconnect, it is assumed to have lost data. */
+/** The server is assumed to have lost data if, after a reconnect, its key count is below this fraction of the previous count. */
 const keptShareMin = 0.5;
 const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
 
@@ -84,7 +84,7 @@ export async function follow(options: FollowOptions): Promise<FollowResult> {
   return await new Follower(options, { server, node }).run();
 }
 
-/** The offsets of the server's clock and the cluster's clock from the local clock. */
+/** How far the server's clock and the cluster's clock are ahead of the local clock. */
 interface Clocks {
   readonly serverAheadMs: number;
   readonly clusterAheadMs: number;
@@ -116,9 +116,11 @@ class Follower {
   readonly #over = new AbortController();
   /** The position up to which the replication stream has been read. */
   #place: FollowedPlace = { id: '', offset: 0, database: 0 };
-  /** The position reached by an earlier run or connection. Replication resumes from it until the initial sync is complete. */
+  /**
+   * The position reached by an earlier run or connection. Until the initial sync is complete, each connection tries to resume from here.
+   */
   #former: FollowedPlace | undefined;
-  /** The sampled keys that were missing from the cluster when the saved position was read; undefined until then. */
+  /** The sampled keys that were missing from the cluster when the saved position was read. Undefined before that read. */
   #missing: readonly RedisKey[] | undefined;
   #settled = new SettledChanges();
   /** Whether the initial sync is complete: the snapshot was loaded, or replication resumed from a saved position. */
@@ -206,9 +208,7 @@ class Follower {
     return true;
   }
 
-  /**
-   * Samples keys and returns any that the cluster has lost, for example by being flushed. The replication stream cannot reveal such a loss.
-   */
+  /** Samples keys and returns any that the cluster has lost, for example in a flush. The replication stream cannot reveal such a loss. */
   async #lostKeys(): Promise<readonly RedisKey[]> {
     const copier = this.#copier;
     const lostOf = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
@@ -219,7 +219,7 @@ class Follower {
       return missing.filter((key) => !gone.has(key));
     };
     try {
-      // Check twice, because a key that is being created and deleted concurrently may appear lost in a single check.
+      // Check twice, because a key that clients keep creating and deleting may appear lost in a single check.
       return await lostOf(await lostOf(await this.#someKeys()));
     } catch (error) {
       // The server may have been shut down after its last change. The check is then skipped.
@@ -265,7 +265,9 @@ class Follower {
     await this.#reading;
   }
 
-  /** Reads the position that a previous run saved. It is valid only if no other client has written the replicated keys since then. */
+  /**
+   * Reads the position that a previous run saved. The position is valid only if no other client has written the replicated keys since then.
+   */
   async #readPlace(): Promise<void> {
     const place = await this.#saved.read();
     const sample = place === undefined ? [] : await this.#someKeys();
@@ -273,7 +275,7 @@ class Follower {
     const [first] = written;
     if (first !== undefined && this.#options.acceptsLoss !== true) {
       throw new LossUnconfirmed(
-        `Since the cluster last replicated from ${this.#name}, other clients have written keys such as ${shownKeyOf(first)}. ` +
+        `Other clients have written keys such as ${shownKeyOf(first)} since the cluster last replicated from ${this.#name}. ` +
           'A full sync would overwrite those writes.',
       );
     }
@@ -354,7 +356,7 @@ class Follower {
     { run, histories, hasSnapshotOnly }: ServerState,
   ): Promise<void> {
     const { id, wasSetBack = this.#isLoaded && run !== this.#clients.server.run } = former;
-    // If the server restarted from a snapshot that lacks this replication id, the snapshot predates the whole stream, so its offset is 0.
+    // If the server restarted from a snapshot without this replication id, that snapshot predates the whole stream. Treat it as offset 0.
     const reached = histories.get(id) ?? (wasSetBack && hasSnapshotOnly ? 0 : Infinity);
     const settled = this.#settled.offsetAt(performance.now());
     if (settled <= reached || this.#options.acceptsLoss === true) return;
@@ -366,9 +368,9 @@ class Follower {
   }
 
   /**
-   * Throws `LossUnconfirmed` if the server's key count has dropped sharply. After an empty restart, the server's counters and lists start
-   * from scratch, and would overwrite the only remaining copies in the cluster. With `deletes`, the search for extra keys detects this case
-   * instead. Without `deletes`, extra keys prove nothing, because the cluster may have keys of its own.
+   * Throws `LossUnconfirmed` if the server's key count has dropped sharply. If the server restarted empty, its counters and lists start
+   * from scratch, and would overwrite the only remaining copies in the cluster. With `deletes`, the search for extra keys (extra-keys.ts)
+   * detects this case instead. Without `deletes`, extra keys prove nothing, because the cluster may have keys of its own.
    */
   async #checkKeyCount(former: FollowedPlace, { keys, histories }: ServerState): Promise<void> {
     const { deletes, acceptsLoss = false } = this.#options;
@@ -403,8 +405,8 @@ class Follower {
   }
 
   /**
-   * Yields the snapshot's entries. A key that has expired since the snapshot was taken is queued for a fresh copy instead, which deletes
-   * any older value in the cluster.
+   * Yields the snapshot's entries. A key that has expired since the snapshot was taken is not yielded. It is queued to be copied from the
+   * server, which deletes any older value in the cluster.
    */
   async *#entriesOf(bytes: PulledBytes, clocks: Clocks): AsyncGenerator<ImportEntry> {
     const { pending } = this.#copier;

@@ -1,10 +1,10 @@
 /**
- * Suspends key expiry while an append-only file (AOF) is replayed, as Redis does. The file may contain expiry times that have long passed,
- * while later commands still depend on those keys, for example to extend a session or increment a counter.
+ * Suspends key expiry while an append-only file (AOF) is replayed, as Redis does. A key's expiry time in the file may have long passed, but
+ * later commands may still depend on the key, for example to extend a session or increment a counter.
  *
- * To "hold" an expiry, the import moves it far into the future, and moves it back after the last command. Since it remains an ordinary
- * expiry, `RENAME`, `PERSIST` and other commands handle it correctly, and it survives an interrupted import. All expiries of hash
- * fields are held, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
+ * To "hold" an expiry, the import moves it far into the future, and moves it back after the last command. A held expiry is still an
+ * ordinary expiry, so `RENAME`, `PERSIST` and other commands handle it correctly. It also survives an interrupted import. All expiries of
+ * hash fields are held, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
  */
 
 import { optionOf } from '../../frontends/redis/command-words.ts';
@@ -16,8 +16,8 @@ import { isStorable, nameOfKey, type RedisKey } from './store-keys.ts';
 /** How far a held expiry is moved: a thousand years, which is beyond any expiry that an application sets. */
 const movedByMs = 1_000 * 365 * 24 * 3_600_000;
 /**
- * A key's expiry is held only if it is less than this far in the future. Later expiries outlast most imports, and skipping them saves
- * commands.
+ * A key's expiry is held only if it is less than this far in the future. Most imports finish before a more distant expiry, so holding it
+ * would only cost extra commands.
  */
 const heldWithinMs = 3_600_000;
 
@@ -36,7 +36,7 @@ export class HeldExpiries {
     return this.#keys.size + this.#hashes.size === 0;
   }
 
-  /** The expiry to store for a key from an RDB snapshot. The expiry is held only if an earlier pass found AOF commands in the file. */
+  /** The expiry to store for a key from an RDB snapshot. The expiry is held only if an earlier pass over the file found AOF commands. */
   ofSnapshot(key: RedisKey, expiresAtMs: number): number {
     return this.#hasCommands ? this.#held(key, expiresAtMs) : expiresAtMs;
   }

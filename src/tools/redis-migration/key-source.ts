@@ -34,7 +34,10 @@ export class KeySource {
     return stateIn(String(await (await this.#server.in(0)).ask('INFO', 'keyspace'))).keys;
   }
 
-  /** Returns the given keys that do not exist on the server. Keys that belong to another Redis Cluster shard are excluded. */
+  /**
+   * Returns those of the given keys that do not exist on the server. A key that belongs to another Redis Cluster shard does not count as
+   * missing.
+   */
   async missing(keys: readonly RedisKey[]): Promise<readonly RedisKey[]> {
     const areMissing = await Promise.all(keys.map((key) => this.#isMissing(key)));
     return keys.filter((_, index) => areMissing[index]);
@@ -51,8 +54,8 @@ export class KeySource {
   }
 
   /**
-   * Reads a key; `value` is undefined if the key does not exist. Throws `KeyElsewhere` if it belongs to another Redis Cluster shard, or
-   * `StoreError` if mini-dynamo does not support the value.
+   * Reads a key; `value` is undefined if the key does not exist. Throws `KeyElsewhere` if the key belongs to another Redis Cluster shard,
+   * or `StoreError` if mini-dynamo does not support the value.
    */
   async read({ database, key }: RedisKey): Promise<KeyVersion> {
     const stored = storeKeyOf({ database, key });

@@ -1,4 +1,4 @@
-/** The HTTP and Redis clients for one node of a cluster. They fail over to another node when that node stops responding. */
+/** The HTTP and Redis clients for one node of a cluster. If the node stops responding, they fail over to another one. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -11,11 +11,11 @@ import { CommandSender } from './sent-commands.ts';
 /** The default time to keep retrying on one node before failing over. */
 const giveUpAfterMsDefault = 5_000;
 const retryMs = 300;
-/** Maximum attempts per request. If no node responds, they take about 30 s. */
+/** Maximum attempts per request. If no node responds, these attempts take about 30 s in total. */
 const triesMax = 100;
 
 export interface NodeOptions {
-  /** Finds a responsive node. It is called again when that node stops responding. */
+  /** Finds a responsive node. Called again whenever the current node stops responding. */
   readonly findNode: () => Promise<RedisServer>;
   /** How long to keep retrying on one node before failing over. */
   readonly giveUpAfterMs?: number;
@@ -35,7 +35,7 @@ export class NodeClients implements Disposable {
     [this.client, this.sender, this.databases] = this.#clientsOf(node);
   }
 
-  /** Connects to a node. Rejects instead of failing over if the node does not respond, since the address may be wrong. */
+  /** Connects to a node. If the node does not respond, this throws instead of failing over, since the address may be wrong. */
   static async open(options: NodeOptions): Promise<NodeClients> {
     const clients = new NodeClients(options, await options.findNode());
     try {

@@ -1,7 +1,7 @@
 /**
- * The queue of keys that have changed on the source server since they were last copied. Only the stream position of a key's first change is
- * stored, because a copy always reads the current value. After a copy, the key is not copied again for as long as that copy took, so that a
- * large, hot list cannot starve other keys.
+ * The queue of keys that have changed on the source server since they were last copied. For each key, only the stream position of the first
+ * change is stored, because a copy always reads the current value. After a copy, the key must wait for as long as that copy took before it
+ * is copied again. This prevents a large, hot list from starving other keys.
  */
 
 import { joinedElements, type ChangedElements } from './changed-elements.ts';

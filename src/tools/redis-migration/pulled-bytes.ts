@@ -1,7 +1,7 @@
 /**
- * An incremental reader for a file or connection. The input is parsed in pieces, such as one command or one list item. A parser function
- * reads a piece as if all bytes were buffered; if it runs out of bytes, it is called again once more have arrived. So only the current
- * piece has to be in memory.
+ * An incremental reader for a file or connection. The input is parsed in pieces, such as one command or one list item, so only the current
+ * piece has to be in memory. A parser function reads a piece as if all of its bytes were buffered. If the parser runs out of bytes, it is
+ * called again when more have arrived.
  */
 
 import { Crc64 } from '../../frontends/redis/keys/crc64.ts';
@@ -9,7 +9,7 @@ import { DumpEnds, DumpReader } from '../../frontends/redis/keys/packed-lists.ts
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 
-/** Maximum size of a piece of a file. mini-dynamo could not store a larger value anyway. */
+/** Maximum size of a piece that is read from a file. mini-dynamo could not store a larger value anyway. */
 const pieceBytesMax = storageLimits.valueBytesCeiling + 1024;
 /** Maximum size of a reply from a server. A Redis string, and therefore its `DUMP`, can be up to 512 MiB. */
 const answerBytesMax = 513 * 1024 * 1024;

@@ -1,6 +1,6 @@
 /**
- * Spools the RDB snapshot of a server to a temporary file, because the server does not wait for the cluster to load it. The file contains
- * all user data, so it is unlinked as soon as it is open. The OS then removes it even if this process crashes.
+ * Spools the RDB snapshot of a server to a temporary file, because the server does not wait while the cluster loads the snapshot. The file
+ * contains all user data, so it is unlinked as soon as it is open. The OS then removes it even if this process crashes.
  */
 
 import { randomUUID } from 'node:crypto';

@@ -46,7 +46,7 @@ export class RedisClient implements Disposable {
     this.#name = name;
     // Close the connection when it is idle.
     socket.setNoDelay(true).setTimeout(silenceMsMax, () => socket.destroy());
-    // The error surfaces when `bytes` is read.
+    // Ignore the event: the error is thrown when `bytes` is read.
     socket.on('error', () => undefined);
     this.bytes = new PulledBytes(this.#chunks(), { isLive: true });
   }

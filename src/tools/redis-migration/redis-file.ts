@@ -49,7 +49,8 @@ export async function* entriesOfRedis(
   const { sender, expiries } = options;
   if (!expiries.isEmpty) {
     const run = (): Promise<void> => expiries.release((...words) => sender.repeatable(...words));
-    // If the input is corrupt, reuse the last entry number. Otherwise an import that is resumed with an intact copy would skip an entry.
+    // If the input is corrupt, reuse the last entry number. With a new number, resuming the import from an intact copy of the file would
+    // skip an entry.
     if (damage === undefined) number++;
     yield {
       number,

@@ -1,6 +1,6 @@
 /**
- * Rewrites append-only file (AOF) commands that mini-dynamo would reject into equivalent commands that it supports. A server logs a command
- * only if it took effect, so the command's conditions can be dropped on replay.
+ * Rewrites append-only file (AOF) commands that mini-dynamo would reject, so that it can run them with the same effect. A server logs a
+ * command only if the command took effect, so its conditions can be dropped on replay.
  */
 
 import { optionOf, type Words } from '../../frontends/redis/command-words.ts';
@@ -21,8 +21,8 @@ export function replayedWords(words: Words): readonly Words[] {
 }
 
 /**
- * The options of `XADD` and `XTRIM`, each with its length in arguments, including the option name. A `=` or `~` before a threshold adds
- * one.
+ * The options of `XADD` and `XTRIM`, each with the number of arguments that it occupies, including the option name. A `=` or `~` before a
+ * threshold is one more argument.
  */
 const streamOptions = new Map([
   ...['nomkstream', 'keepref', 'delref', 'acked'].map((name) => [name, 1] as const),
@@ -32,7 +32,7 @@ const streamOptions = new Map([
 
 /**
  * Removes the unsupported options `IDMP` and `IDMPAUTO`, which deduplicate a producer's entries. Also removes `LIMIT` if the threshold is
- * exact (`=`), because Redis logs an approximate (`~`) trim as the exact trim that it performed, and ignores `LIMIT` on replay.
+ * exact (`=`). Redis logs an approximate (`~`) trim as the exact trim that it performed, and ignores `LIMIT` on replay.
  */
 function withoutStreamOptions(words: Words): Words {
   const options: Words[] = [];

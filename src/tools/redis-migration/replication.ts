@@ -1,7 +1,7 @@
 /**
- * A client of the replication stream of a Redis or Valkey server. The server replies to `PSYNC` with either a snapshot and every later
- * command (full resync), or only the commands after the replica's last position (partial resync). A position (`Place`) is a byte offset in
- * that stream.
+ * A client of the replication stream of a Redis or Valkey server. The server replies to `PSYNC` in one of two ways. In a full resync, it
+ * sends a snapshot and then every later command. In a partial resync, it sends only the commands after the replica's last position. A
+ * position (`Place`) is a byte offset in the replication stream.
  *
  * See https://redis.io/docs/latest/operate/oss_and_stack/management/replication/
  */
@@ -24,8 +24,8 @@ export interface Change {
 }
 
 /**
- * The version reported to the server. Valkey refuses to send a snapshot to a replica whose version does not support all of its data types,
- * so this is the highest possible version. Unsupported values are reported when the snapshot is parsed.
+ * The version that this client reports to the server, set to the highest possible value. Valkey refuses to send a snapshot to a replica
+ * whose version is too old for the data types in it. Unsupported values are detected later, when the snapshot is parsed.
  */
 const latestVersion = '255.255.255';
 const acknowledgeEveryMs = 1_000;
@@ -42,7 +42,7 @@ export class Replication implements Disposable {
   readonly state: ServerState;
   readonly #client: RedisClient;
   readonly #offset: number;
-  /** The byte position in this connection that corresponds to the replication offset `#offset`. */
+  /** The number of bytes that had been read from this connection when the stream was at the replication offset `#offset`. */
   #position = 0;
   #timer: NodeJS.Timeout | undefined;
 

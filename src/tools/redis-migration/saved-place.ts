@@ -1,7 +1,7 @@
 /**
- * The position that the follower (follower.ts) has reached in a Redis replication stream, saved in the target cluster. It is valid as long
- * as the cluster still has all keys copied so far, and no other client has written them. Otherwise the follower must run a full sync, which
- * overwrites those keys.
+ * The position that the follower (follower.ts) has reached in a Redis replication stream. It is saved in the target cluster. The position
+ * is valid only if the cluster still has all keys copied so far, and no other client has written them. If it is invalid, the follower must
+ * run a full sync, which overwrites those keys.
  */
 
 import * as z from 'zod';
@@ -24,11 +24,11 @@ const placeSchema = z.object({
   /** The database that is selected at this offset. */
   database: z.number(),
   /**
-   * The offset up to which changes were several seconds old when the position was saved. A server that lacks any of those changes has lost
-   * data.
+   * All changes up to this offset were at least several seconds old when the position was saved. A server that lacks any of those changes
+   * has lost data.
    */
   settled: z.number().optional(),
-  /** Whether a rollback of the server was detected: it lacked some of the changes up to `settled`. */
+  /** Whether the server was found to have been rolled back, because it lacked some of the changes up to `settled`. */
   wasSetBack: z.boolean().optional(),
   /** The server's last known key count. */
   keys: z.number().optional(),

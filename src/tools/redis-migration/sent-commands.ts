@@ -26,8 +26,8 @@ const pauseMs = 500;
 /** Transient errors: the command had no effect, and a retry may succeed. */
 const passing = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
 /**
- * Commands that are not sent, because they change no data or are handled in this file. The last two only configure the deduplication of
- * stream producers.
+ * Commands that are not sent, because they change no data or are handled in this file. `XIDMPRECORD` and `XCFGSET` only configure the
+ * deduplication of stream entries.
  */
 const passedOver = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xidmprecord', 'xcfgset']);
 

@@ -8,13 +8,13 @@ export interface ServerState {
   /** The number of keys in each non-empty database. */
   readonly keys: ReadonlyMap<number, number>;
   /**
-   * The offset that the server has reached under each of its replication ids: the current id, and the previous id. The previous id is
-   * inherited from a former master or, since Redis 7, from the snapshot loaded at startup.
+   * The offset that the server has reached under its current replication id and under its previous one. The previous id is inherited from a
+   * former master or, since Redis 7, from the snapshot loaded at startup.
    */
   readonly histories: ReadonlyMap<string, number>;
   /**
    * Whether the server is Redis 7 or later without AOF, so that a restart restores only the snapshot. The snapshot contains the replication
-   * id if a replica was attached when it was taken.
+   * id if a replica was attached at the time of the snapshot.
    */
   readonly hasSnapshotOnly: boolean;
 }

@@ -1,6 +1,6 @@
 /**
- * Tracks the "settled" replication offset, up to which all changes are at least several seconds old. If a server later lacks any of those
- * changes, it was rolled back, for example to an old snapshot.
+ * Tracks the "settled" replication offset: all changes up to this offset are at least several seconds old. If the server later lacks any of
+ * those changes, it has been rolled back, for example to an old snapshot.
  */
 
 /** The age at which a change is settled. A server may lose younger changes in a failover, or in a crash before its fsync. */

@@ -4,7 +4,7 @@
  *   REDIS0011 or VALKEY080 · auxiliary fields · for each database, its number and keys · 0xff · CRC-64 of all preceding bytes
  *
  * A key is stored as its expiry, the type of its value, its name, and the value in `DUMP` format (frontends/redis/keys/dumped-value.ts).
- * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the opcodes that can appear instead of a type.
+ * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the opcodes that can appear instead of a value type.
  */
 
 import { sizeText } from '../../core/size-text.ts';
@@ -34,13 +34,13 @@ interface SnapshotKey {
 
 interface SnapshotPart extends SnapshotKey {
   readonly stored: StoredValue;
-  /** The number of elements before this part. A large collection is split into several parts. */
+  /** The number of the collection's elements that are in earlier parts. A large collection is split into several parts. */
   readonly first: number;
   /** The expiry time of the last field to expire. Set only on the last part of a hash in which every field has an expiry. */
   readonly lastFieldMs?: number;
 }
 
-/** An entry that reports a value, or some of its elements, that mini-dynamo cannot store. Any supported elements are in earlier entries. */
+/** Reports that mini-dynamo cannot store a value, or some of its elements. Any elements that it can store are in earlier entries. */
 interface SnapshotLack extends SnapshotKey {
   readonly reason: string;
 }
@@ -55,7 +55,10 @@ export interface SnapshotLibrary {
   readonly code: Buffer;
 }
 
-/** A value has a type that was introduced by a newer server version. Its length is unknown, so everything after it is unreadable. */
+/**
+ * A value has a type that was introduced by a newer server version. The value's length is unknown, so the rest of the snapshot is
+ * unreadable.
+ */
 export class UnknownValue extends CommandFailure {
   constructor({ key }: SnapshotKey, type: number) {
     const name = JSON.stringify(keyNameOf(key.subarray(0, shownBytesMax)));
@@ -108,8 +111,8 @@ const partBytesMax = 256 * 1024;
 const limits = { bytesMax: storageLimits.valueBytesCeiling };
 
 /**
- * Reads all entries of a snapshot. Throws `CommandFailure` if it is truncated or corrupt; entries that were already yielded may still be
- * valid.
+ * Reads all entries of a snapshot. Throws `CommandFailure` if the snapshot is truncated or corrupt. Entries that were already yielded may
+ * still be valid.
  */
 export async function* snapshotEntries(
   bytes: PulledBytes,
@@ -195,7 +198,7 @@ async function* entriesOf(
     const elements = pieces((reader) => [...form.next(reader, limits)]);
     let lastMs = 0;
     for await (const { items, first, isLast } of inParts(elements, lengthOfElement)) {
-      // Redis does not store empty collections, but some versions have written them to snapshots.
+      // Redis does not store empty collections, but some Redis versions have written them to snapshots.
       if (items.length === 0) continue;
       const timed = items.map(([name, value, atMs = 0]): Element => [
         name,

@@ -78,5 +78,5 @@ export function keyOfName(name: string): CopiedKey {
 /** Formats a result of `nameOfKey` for messages. */
 export function shownNameOf(name: string): string {
   const key = keyOfName(name);
-  return key === libraries ? libraries : shownKeyOf(key);
+  return key === libraries ? 'Function libraries' : shownKeyOf(key);
 }
