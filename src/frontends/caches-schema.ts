@@ -14,7 +14,8 @@ const error = `must be an object that maps each key prefix to ${sizeForm}; for e
 
 const sizeSchema = z.union([z.number(), z.string()], { error }).transform((size, context): number => {
   const number = typeof size === 'string' ? ambiguousNumber(size) : undefined;
-  // The dot may be a thousands separator. Accept `1.500 GB` as a fraction, but reject `2.000 GB` and `1.500` (bytes) as ambiguous.
+  // The dot may be a decimal point or a thousands separator. Read `1.500 GB` as 1.5 GB, but reject `2.000 GB` and `1.500` (bytes) as
+  // ambiguous.
   if (number !== undefined && (Number.isInteger(number.decimal) || !/[kmgt]/i.test(String(size)))) {
     context.addIssue({ code: 'custom', message: `must be ${unambiguousForm(number)}` });
     return z.NEVER;

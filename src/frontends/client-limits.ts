@@ -4,9 +4,7 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const clientLimits = {
-  /**
-   * A node aborts its part of a backup if it hears nothing from the backup command for this long, since the command was probably killed.
-   */
+  /** A node aborts its part of a backup if the backup command has been silent for this long. The command was probably killed. */
   commonMomentMsMax: 60_000,
   /** Default limit on how long a backup pauses transaction commits while the nodes finish their copies. */
   ledgersHeldMsDefault: 500,
@@ -26,7 +24,9 @@ export const clientLimits = {
   bodyBytesInFlightMax: 256 * mebibyte,
   /** Maximum client requests in flight on one node. Further requests fail with `OVERLOADED`. */
   requestsInFlightMax: 8_192,
-  /** Maximum pipelined requests queued on one connection. Two socket reads can contain this many of the smallest requests. */
+  /**
+   * Maximum pipelined HTTP requests waiting to start on one connection. This is about as many minimal requests as fit in two socket reads.
+   */
   clientHeldRequestsMax: 4_096,
   /**
    * Maximum total bytes of queued replies, across all connections. Beyond this, a GET fails with `OVERLOADED` before it fetches the value.
@@ -44,14 +44,14 @@ export const clientLimits = {
   httpRequestTimeoutMs: 120_000,
   /**
    * How long idle HTTP connections are kept open. This exceeds the idle timeouts of client pools (Go: 90 s) and load balancers (up to 600
-   * s). The client must close first, or its next request could race with the server closing the connection.
+   * s). If the server closed the connection first, the close could race with the client's next request.
    */
   httpKeepAliveMs: 620_000,
   /** How often the header and request timeouts are checked. This determines their precision. */
   httpTimeoutCheckMs: 2_000,
   /**
    * A refused upload is read and discarded, so that a TCP reset does not destroy the error response. Reading stops when no data arrives for
-   * `httpLingerMs`, or after `httpLingerBytesMax`, which is far more than the largest value.
+   * `httpLingerMs`, or after `httpLingerBytesMax` bytes. That limit is far above the size of the largest value.
    */
   httpLingerMs: 1_000,
   httpLingerBytesMax: 256 * mebibyte,
@@ -64,8 +64,8 @@ export const clientLimits = {
   /** The maximum `Prefer: wait=`, short enough that long polls do not delay a node's shutdown. */
   newsWaitMsMax: 4_000,
   /**
-   * How long a node waits for a write that it forwarded to another region to replicate back, before it replies. This allows for a slow
-   * link.
+   * After forwarding a write to another region, a node waits up to this long for the write to replicate back. Then it replies to the
+   * client. The limit allows for a slow link.
    */
   shownHereMsMax: 1_000,
   /** Maximum size of the JSON body of an inspection request, excluding any value that it contains. */
@@ -91,8 +91,8 @@ export const clientLimits = {
    */
   redisArgumentRoomBytes: 1 * mebibyte,
   /**
-   * Maximum total size of the arguments of one request, and also of all running requests on one connection. It fits a large `MSET`, or the
-   * largest value.
+   * Maximum total size of the arguments of one request. The same limit applies to all running requests of one connection together. It is
+   * enough for a large `MSET`, or for the largest value.
    */
   redisRequestBytesMax: 32 * mebibyte,
   /**
@@ -106,8 +106,8 @@ export const clientLimits = {
    */
   collectionBytesMax: 1 * mebibyte,
   /**
-   * CPU time after which a script or transaction is aborted. Typical scripts take less than a millisecond; cleaning up a large
-   * queue takes a few seconds. Other updates of the same keys wait meanwhile.
+   * CPU time after which a script or transaction is aborted. Typical scripts take less than a millisecond; a script that cleans up a large
+   * job queue takes a few seconds. Other updates of the same keys wait meanwhile.
    */
   operationCpuMsMax: 30_000,
   /** The time slice after which long-running work yields to the event loop. */
@@ -121,9 +121,9 @@ export const clientLimits = {
   scriptIterationsUnwatched: 10_000,
   /** Maximum memory for one script, including its arguments and their copies. */
   scriptMemoryBytesMax: 64 * mebibyte,
-  /** Maximum scripts that stay loaded, at about 150 KB each. This is more than a job queue library uses regularly. */
+  /** Maximum number of scripts that stay loaded, at about 150 KB each. A job queue library regularly uses fewer scripts than this. */
   scriptsLoadedMax: 32,
-  /** A loaded script may be evicted if it was not used in this many of the most recent script runs. */
+  /** A loaded script may be evicted once this many script runs have passed since it was last used. */
   scriptRunsForgotten: 1_000,
   /** Maximum number and total size of the scripts that a node caches for `EVALSHA`. Applications typically have a few dozen. */
   scriptsCachedMax: 1_000,
@@ -133,12 +133,12 @@ export const clientLimits = {
    * persisted.
    */
   storedScriptBytesMax: 64 * kibibyte,
-  /** Size of the buffer in which replies are assembled. It fits the output of one busy connection in one event loop tick. */
+  /** Size of the buffer in which replies are assembled. It can hold one busy connection's output for one event loop tick. */
   redisOutputSlabBytes: 64 * kibibyte,
   /** Maximum size of a value that is copied into the reply buffer. Larger values are passed to the socket directly. */
   redisCopiedReplyBytesMax: 16 * kibibyte,
   /**
-   * Maximum keys of one `MGET`, `MSET` or `DEL` that are processed concurrently. This is enough for batching, yet uses little memory even
+   * Maximum keys of one `MGET`, `MSET` or `DEL` that are processed concurrently. This is enough for batching, and uses little memory even
    * with the largest values.
    */
   redisKeysAtOnceMax: 16,
@@ -155,7 +155,7 @@ export const clientLimits = {
    */
   loginFailuresMax: 10,
   loginWindowMs: 60_000,
-  /** Maximum number of addresses whose login failures are tracked, and of cached password check results. */
+  /** Maximum number of addresses whose login failures are tracked, and maximum number of cached password check results. */
   loginAddressesMax: 10_000,
   loginsRememberedMax: 10_000,
   /**
@@ -166,26 +166,29 @@ export const clientLimits = {
   /** Minimum interval between log entries for the same kind of access refusal. Each entry reports how many refusals were not logged. */
   refusalLogMs: 60_000,
   refusalsLoggedMax: 1_000,
-  /** Maximum channel and pattern subscriptions per connection, which take about 30 MiB. Redis clients use up to a few thousand. */
+  /**
+   * Maximum channel and pattern subscriptions per connection. This many take about 30 MiB. Redis clients typically use at most a few
+   * thousand.
+   */
   subscriptionsMax: 100_000,
   /** Maximum blocked clients (`BLPOP`) served by one atomic update. */
   redisWaitersPerChange: 256,
   /**
-   * The default and maximum number of stream entries in one read. A consumer group read records each entry as pending, which blocks the
-   * event loop.
+   * The default and maximum number of stream entries in one read. The number is limited because `XREADGROUP` blocks the event loop while it
+   * marks each entry as pending.
    */
   streamEntriesAtOnce: 1_000,
   streamEntriesMax: 10_000,
   /**
-   * Maximum bytes in one stream read: a quarter of `clientOutputBytesMax`. A reply over that limit would disconnect the client, whose retry
-   * would then fetch the same oversized reply.
+   * Maximum bytes in one stream read: a quarter of `clientOutputBytesMax`. A reply larger than `clientOutputBytesMax` would disconnect the
+   * client, and every retry would fetch the same oversized reply.
    */
   streamReadBytesMax: 8 * mebibyte,
   /** The delay before a node retries a blocked client's command if the key's replicas are unreachable. */
   redisWaitRetryMs: 1_000,
   /**
-   * If a pop on behalf of blocked clients has an unknown outcome, the node spends up to this long determining whether it took effect. This
-   * is enough to outlast a short network partition.
+   * If a pop on behalf of blocked clients has an unknown outcome, the node spends up to this long finding out whether the pop took effect.
+   * This is enough to outlast a short network partition.
    */
   redisTakenGraceMs: 10_000,
   /** Maximum pages of keys that one `SCAN` reads while it searches for a live key. */

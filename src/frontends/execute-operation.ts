@@ -3,8 +3,8 @@
  * reach the store through this file. The only exception is simple quorum reads and writes, which a frontend passes straight from its parser
  * to `RequestGathering`.
  *
- * An operation (`Work`) has one function that computes its result from the values. Its mode (`Way`) selects how the values are read
- * and how the result is written.
+ * An operation (`Work`) has one function that computes a result from the values. The operation's mode (`Way`) selects how the values are
+ * read and how the result is written.
  */
 
 import { equalBytes } from '../core/bytes.ts';
@@ -34,8 +34,8 @@ import { refusalOf } from '../replica/requests/version-check.ts';
 import { RequestGathering } from './request-gathering.ts';
 
 /**
- * The execution mode. The `plain` modes use quorum reads and writes without consensus. They access each key separately, so an operation can
- * use only the keys that it declares.
+ * The execution mode. The `plain` modes use quorum reads and writes without consensus. These modes access each key separately, so an
+ * operation can use only the keys that it declares.
  */
 export type Way =
   /** An atomic update of all keys, under consensus. */
@@ -52,8 +52,8 @@ export type Way =
    */
   | 'plain delete'
   /**
-   * Reads a value and rewrites it with a new expiry. Used for active-active keys (core/ring/homes.ts). The write is backdated by a few
-   * seconds, so that it does not overwrite a concurrent write.
+   * Reads a value and rewrites it with a new expiry. Used for active-active keys, which every region may write (core/ring/homes.ts). The
+   * write is backdated by a few seconds, so that it does not overwrite a concurrent write.
    */
   | 'touch'
   /** Accesses no key. */
@@ -65,7 +65,7 @@ export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decid
   readonly decide: (held: KeysToChange, time: TimeBounds) => DecisionOnKeys<Answer> | 'unfinished';
   /** Request options for quorum reads and blind writes. */
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context'> | undefined;
-  /** Called with the outcome of each quorum read. It returns either that outcome or a refusal to use instead. */
+  /** Called with the outcome of each quorum read. It returns that outcome, or a refusal that replaces it. */
   readonly onRead?: (read: ReadOutcome) => ReadOutcome;
   /** Called with the outcome of each quorum write and its index in `changes`. Some writes may succeed while others fail. */
   readonly onWritten?: (outcome: WriteOutcome, at: number) => void;
@@ -145,8 +145,8 @@ async function plainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Pro
   };
   const pages = trees.filter((tree) => tree !== undefined);
   const decision = await decided(store, work, { held, pages: pages[0] && PagesBehind.all(pages) });
-  // A page of a large collection could not be fetched, so retry once. A membership change may have aborted the RPC, or the version that was
-  // read may have been replaced and its pages freed.
+  // A page of a large collection could not be fetched, so retry once. A membership change may have aborted the RPC. Or a write may have
+  // replaced the version that was read, and freed that version's pages.
   if (decision === undefined) return tries > 1 ? await plainly(store, work, tries - 1) : withoutPages;
   if (decision.changes.length === 0) return done(decision);
   if (way === 'touch' && pages.length > 0) return notTouched;
@@ -232,8 +232,8 @@ function done<Answer>({ answer }: DecisionOnKeys<Answer>): ChangeOutcome<Answer>
 }
 
 /**
- * The current time for an operation that runs without consensus: this node's wall clock. For reads, `latestMs` comes from the node's time
- * bounds, so that they report the same TTL as an atomic update would.
+ * Returns the current time for an operation that runs without consensus: this node's wall clock. For reads, `latestMs` comes from the
+ * node's time bounds, so that a read reports the same TTL as an atomic update would.
  */
 function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
   const time = exactTime(wallNow());
@@ -260,7 +260,7 @@ async function decided<Answer>(
   };
   const loaded = pages && new PagesBehind(() => pages.isLacking, load);
   const run = (): ReturnType<typeof decide> => {
-    // Newly loaded pages may be from another point in time, so a long-running `decide` restarts after each load.
+    // Newly loaded pages may be from another point in time. Changing the version after each load makes a long-running `decide` restart.
     const version = String(loads);
     const now = Object.assign((key: Uint8Array) => held(key), {
       keysAfter: held.keysAfter,

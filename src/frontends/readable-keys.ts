@@ -17,8 +17,8 @@ import { clientLimits } from './client-limits.ts';
 const roundPositions = 0xfff00000;
 
 /**
- * Returns a page of about `limit` keys for which `isShown` is true. The cursor `next` depends only on such keys, unless the time limit was
- * reached.
+ * Returns a page of about `limit` keys for which `isShown` is true. The returned cursor reveals only the position of such a key, or a fixed
+ * position if the time limit was reached.
  */
 export async function scanReadable(
   node: Pick<NodeApi, 'scan'>,

@@ -15,7 +15,7 @@ import {
 } from '../replica/requests/client-request.ts';
 import type { ReadOutcome } from '../replica/requests/request-outcomes.ts';
 
-/** Copied into a constant because `limits` has so many fields that one property lookup takes as long as the rest of `read`. */
+/** Cached in a constant for speed: `limits` has so many fields that one property lookup takes as long as the rest of the `read` method. */
 const { keysAtOnceMax } = limits;
 
 interface Gathered {
@@ -38,7 +38,7 @@ export class RequestGathering {
     this.#atEndOfTurn = atEndOfTurn;
   }
 
-  /** Queues a read until the end of this tick, or until the batch fills one RPC. */
+  /** Queues a read until the end of this tick, or until the batch is large enough to fill an RPC. */
   read(read: GatheredRead): void {
     if (this.#reads.push(read) >= keysAtOnceMax) this.#sendReads();
     else this.#sendLater();

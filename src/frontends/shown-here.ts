@@ -1,7 +1,8 @@
 /**
- * Provides read-your-writes for writes that are forwarded to their key's home region. The reply is delayed until the write has replicated
- * back to this region, so that the client never reads an older value afterwards. The home region sends the record with its reply or
- * earlier, so the wait is usually negligible. If the record does not arrive within `shownHereMsMax`, the reply is sent anyway.
+ * Provides read-your-writes for writes that are forwarded to their key's home region. The reply to the client is delayed until the write
+ * has replicated back to this region, so that the client never reads an older value afterwards. The wait is usually negligible, since the
+ * home region sends the record no later than its own response. If the record does not arrive within `shownHereMsMax`, the client gets its
+ * reply anyway.
  */
 
 import { compareDots, type Dot } from '../core/record/dot.ts';

@@ -1,9 +1,9 @@
 /**
  * The cluster id: 128 random bits that distinguish clusters created from the same nodes file.
  *
- * The members store the id in the cluster record (the cluster's configuration) as soon as all of them are connected and support
- * `levelFor.clusterIds`. A majority would not be enough: nodes with empty disks could choose a second id, and lock out the members that
- * have the data.
+ * The id is stored in the cluster record (the cluster's configuration) as soon as all members are connected and support
+ * `levelFor.clusterIds`. Waiting for only a majority would be unsafe: nodes with empty disks could choose a second id, and lock out the
+ * members that have the data.
  */
 
 import type { OtherRegion } from './regions.ts';
@@ -25,8 +25,8 @@ export function isClusterId(text: string): boolean {
 }
 
 /**
- * Whether a peer presents the expected cluster id. A peer in this region must have this node's id, or no id if this node has none. A peer
- * in another region must have that region's id; any id is accepted while that region's id is unknown.
+ * Whether a peer presents the expected cluster id. A peer in this region must have this node's cluster id, or no id if this node has none.
+ * A peer in another region must have that region's cluster id. If that id is not known yet, any id is accepted.
  */
 export function isExpectedCluster(
   claimed: string | undefined,

@@ -2,8 +2,8 @@
  * The compatibility level of a cluster: which messages its nodes may send, and which formats they may store.
  *
  * During a rolling upgrade, nodes run different releases side by side. So a new message or storage format must not be used until every
- * member can read it. The level is stored in the cluster record (the cluster's configuration). A node uses one version of that record at a
- * time, so all members enable the features of a new level in the same epoch.
+ * member can read it. The level is stored in the cluster record (the cluster's configuration). A node uses exactly one version of that
+ * record in each epoch, so all members enable the features of a new level in the same epoch.
  *
  *   if (placement.level >= levelFor.removedMembers) …
  *
@@ -19,9 +19,9 @@ export const latestLevel = 5;
 export const levelFor = {
   /** The cluster record lists removed members that may still return. */
   removedMembers: 2,
-  /** Large collections are stored as trees, whose pages are kept separately from the records. */
+  /** Large collections are stored as B+trees, whose pages are kept separately from the key's record. */
   trees: 2,
-  /** A group of keys is stored in one record. */
+  /** A group of keys can be stored in one data record. */
   groups: 2,
   /** The cluster record has settings that all nodes share. */
   sharedSettings: 2,
@@ -34,19 +34,19 @@ export const levelFor = {
    * was computed.
    */
   fastPath: 4,
-  /** Records have tagged optional fields, such as the time at which their value was written. */
+  /** Data records have tagged optional fields, such as the time at which the value was written. */
   recordFields: 5,
   /** Checkpoints use format 3, which stores the expiry and the top-level prefix of each key. */
   wideCheckpoints: 5,
   /** Replicas filter key listings by prefix, and can list the top-level prefixes of their keys. */
   keyFilters: 5,
-  /** Hinted blind (non-consensus) writes are replayed to a quorum, and Paxos promises carry the cache eviction cutoff. */
+  /** Hints of blind (non-consensus) writes are replayed to a quorum. Paxos promises carry the cache eviction cutoff. */
   lateWrites: 5,
   /** The cluster record has a random id, which nodes compare first when they connect. */
   clusterIds: 5,
   /**
-   * Each node persists the latest timestamp that it has validated against a majority of the clocks. Heartbeats carry this timestamp while
-   * it is in the future.
+   * Each node persists the latest timestamp that it has validated against a majority of the members' clocks. Heartbeats carry this
+   * timestamp as long as it lies in the future.
    */
   confirmedTimestamps: 5,
   /** Heartbeats carry the id of the node that is reported to Redis Sentinel clients as the master. */

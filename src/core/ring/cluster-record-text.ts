@@ -6,8 +6,9 @@
  *    "next":{"owners":[…],"acceptLoss":false},"removed":[{"id":"n9",…}],
  *    "settings":{"siblings":[{"prefix":"cart/","redis":"refuse","sinceMs":1797764919169}]},"level":2,"followsFile":true}
  *
- * From compatibility level 5 on, `"id":"<32 hex digits>"` comes after `version`, and after the `name` of each other region.
- * Regions follow the settings: `"regions":{"here":"eu","home":"eu","others":[{"name":"us","founding":7,"nodes":[…]}]}`.
+ * From compatibility level 5 on, `"id":"<32 hex digits>"` comes after `version`, and after the `name` of each entry in `others`.
+ * `regions` comes after `settings`: `"regions":{"here":"eu","home":"eu","others":[{"name":"us","founding":7,"nodes":[…]}]}`.
+ *
  * compat(level 1): `level` and `followsFile` are omitted, since earlier releases don't write them.
  */
 
@@ -29,7 +30,7 @@ import type { FormerRegion, OtherRegion, PrefixHome, RegionNode, Regions } from 
 type Fields = ReadonlyMap<string, unknown>;
 type Owners = ClusterRecord['owners'];
 
-/** Serializes a record canonically: equal records give identical JSON. */
+/** Serialises a record canonically: equal records give identical JSON. */
 export function recordText(record: ClusterRecord): string {
   const {
     version,
@@ -62,7 +63,7 @@ export function recordText(record: ClusterRecord): string {
   });
 }
 
-/** The highest compatibility level that the CLIs of all releases still in use accept in a cluster record. */
+/** The highest compatibility level that the CLI of every supported release accepts in a cluster record. */
 const levelOfCommands = 2;
 
 /**

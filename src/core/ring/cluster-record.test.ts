@@ -269,7 +269,7 @@ test('shared settings survive every change, and require their compatibility leve
   const set = withSettings(founded(3), { siblings });
   assert.deepEqual([set.version, set.followsFile, set.settings], [2, true, { siblings }]);
   const moving = apply(joined(set, [member(4)]));
-  assert.throws(() => withSettings(moving, {}), /a change of owners is in progress/);
+  assert.throws(() => withSettings(moving, {}), /a membership change is still moving partitions/);
   for (const record of [set, moving, finished(moving), withoutLost(moving, [id(2)], replicas)]) {
     assert.deepEqual(record.settings, { siblings });
     assert.deepEqual(parseRecord(recordText(record)), record);

@@ -5,14 +5,15 @@
  * a function in this file. Until the first online membership change, the nodes file still defines the members, and it can be edited while
  * all nodes are stopped.
  *
- * A change of owners takes two versions (joint consensus). The first lists both the current and the next owners. While the next owners
- * fetch their data, every request needs a quorum in both sets (`Holders`). The second version keeps only the next owners.
+ * Moving partitions to new owners takes two versions (joint consensus). The first lists both the current owners and the future owners
+ * (`next`). While the future owners fetch their data, every request needs a quorum in both sets (`Holders`). The second version keeps only
+ * the future owners.
  *
  * Membership changes are first staged without taking effect (`MemberWish`). `planOf` previews the partition moves that they require, and
- * `applied` starts exactly those moves.
+ * the function `applied` starts exactly those moves.
  *
  * A removed member may merely be unreachable, and may have the only copy of acknowledged writes. So the record lists it under `removed` for
- * a while. If the member returns, it may connect, hands over its data, and exits.
+ * a while. If the member returns, it is allowed to connect. It then hands over its data and exits.
  */
 
 import { badRequest, StoreError } from '../errors.ts';
@@ -22,11 +23,11 @@ import { firstLevel, levelFor } from './cluster-level.ts';
 import { computePlacement, placementFingerprint, placementOf, type PlacementTable } from './placement.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
-/** A staged change to a member, which takes effect with the next change of owners. */
+/** A staged change to a member. It takes effect when the staged changes are applied and the partitions have moved. */
 export interface MemberWish {
   /** `leave`: the member hands over its data, and then leaves. `remove`: the member is down, and is removed without a handover. */
   readonly go?: 'leave' | 'remove';
-  /** The member that takes over exactly the partitions of this member. */
+  /** The replacement node, which takes over all of this member's partitions and no others. */
   readonly replacedBy?: NodeId;
   readonly weight?: number;
   readonly zone?: string;
@@ -60,7 +61,7 @@ export interface ClusterRecord {
   readonly members: readonly ClusterMember[];
   /** The owners of each partition, in preference order. */
   readonly owners: Owners;
-  /** The next owners, while a change is in progress. */
+  /** The future owners, while partitions are moving. */
   readonly next?: {
     readonly owners: Owners;
     /** If true, the new owners do not wait for members that are down, even though those members may have the only copy of a write. */
@@ -73,8 +74,8 @@ export interface ClusterRecord {
   /** Other regions, and the home regions of keys; absent if this cluster is the only region. */
   readonly regions?: Regions;
   /**
-   * What remains of `regions` after all other regions were removed: the active-active prefixes, and the removed regions that must still be
-   * notified of their removal.
+   * What remains of `regions` after all other regions were removed. It lists the active-active prefixes, and the removed regions that must
+   * still be notified.
    */
   readonly lastRegions?: Regions;
 }
@@ -86,8 +87,8 @@ export const foundingVersion = 1;
 export type RecordHead = Pick<ClusterRecord, 'version' | 'id' | 'level' | 'settings'>;
 
 /**
- * How far a forced recovery advances the version. It exceeds the number of versions that the lost members could choose while they are
- * unreachable.
+ * How far a forced recovery advances the version. This is more than the number of versions that the lost members could create while they
+ * are unreachable.
  */
 const versionsAhead = 1_024;
 
@@ -97,7 +98,7 @@ const formerNodesMax = 1_024;
 /** Maximum number of partitions listed in an error message. */
 const partitionsNamed = 8;
 
-/** A preview of the change that `applied` would start. */
+/** A preview of the membership change that the function `applied` would start. */
 export interface Plan {
   /** The version of the cluster record from which the plan was computed. */
   readonly version: number;
@@ -181,8 +182,8 @@ export function joined(record: ClusterRecord, joining: readonly ClusterMember[])
 }
 
 /**
- * Stages membership changes. Each is merged into the member's earlier staged change, if any. Removing an already removed member makes the
- * cluster stop waiting for its return. Throws `UNKNOWN_NODE` or `BAD_REQUEST`.
+ * Stages membership changes. Each is merged into the member's earlier staged change, if any. If an already removed member is removed again,
+ * the cluster stops waiting for it to return. Throws `UNKNOWN_NODE` or `BAD_REQUEST`.
  */
 export function wished(
   record: ClusterRecord,
@@ -298,9 +299,9 @@ export function namedPartitions(partitions: readonly number[]): string {
 }
 
 /**
- * Returns the number of previous owners from which a new owner must fetch a partition. That many are certain to include every acknowledged
- * write, every version returned by a read, and every version chosen by consensus. The result is based on n even if there are fewer owners
- * now, since there may have been n owners when the data was written.
+ * Returns the number of previous owners from which a new owner must fetch a partition. Together, that many owners are certain to hold every
+ * acknowledged write, every value returned by a read, and every value chosen by consensus. The result is based on the replication factor
+ * `n` even if there are fewer owners now, since there may have been `n` owners when the data was written.
  */
 export function sourcesNeeded(owners: number, { n, r, w }: QuorumSettings): number {
   return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);
@@ -338,7 +339,8 @@ export function cancelled(record: ClusterRecord): ClusterRecord {
 
 /**
  * Forced recovery: removes permanently lost members when the survivors are not a majority. The survivors immediately own all partitions,
- * and writes stored only on the lost members are lost. The new version number is far higher than any that the lost members may have chosen.
+ * and writes that only the lost members stored are gone. The new version number is far higher than any that the lost members may have
+ * chosen.
  */
 export function withoutLost(record: ClusterRecord, lost: readonly NodeId[], replicas: number): ClusterRecord {
   for (const id of lost) memberOf(record, id);
@@ -352,10 +354,10 @@ export function withoutLost(record: ClusterRecord, lost: readonly NodeId[], repl
   return { ...others, version, followsFile: false, members, owners };
 }
 
-/** Completes the change: the next owners have all their data, and become the only owners. */
+/** Completes the change, once the future owners have fetched all their data. They become the only owners. */
 export function finished(record: ClusterRecord): ClusterRecord {
   const { next, ...rest } = record;
-  if (next === undefined) throw new StoreError('INTERNAL', 'no change of owners is in progress');
+  if (next === undefined) throw new StoreError('INTERNAL', 'expected a membership change to be in progress');
   const isRemoved = ({ wish }: ClusterMember): boolean => wish?.go === 'remove';
   const members = record.members
     .filter((member) => !isRemoved(member))
@@ -422,8 +424,8 @@ export function withSettings(record: ClusterRecord, settings: SharedSettings): C
 }
 
 /**
- * Sets the multi-region configuration, or clears it if `regions` is undefined. `settings` are shared by all regions. After this change, the
- * nodes file no longer defines the members.
+ * Sets the multi-region configuration, or clears it if `regions` is undefined. All regions share `settings`. After this change, the nodes
+ * file no longer defines the members.
  */
 export function withRegions(
   record: ClusterRecord,
@@ -433,7 +435,7 @@ export function withRegions(
   refuseWhileMoving(record);
   if (record.level < levelFor.regions) {
     const message =
-      'regions need a higher compatibility level: run "mini-dynamo members" to see what the upgrade is waiting for';
+      'adding regions requires a higher compatibility level: run "mini-dynamo members" to see what the upgrade is waiting for';
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
   const { regions: _, lastRegions: _last, ...others } = record;
@@ -458,13 +460,13 @@ export function knownRegions({
   return regions ?? lastRegions;
 }
 
-/** Changes the home regions of keys. This is allowed even during a change of owners. */
+/** Changes the home regions of keys. This is allowed even while partitions are moving. */
 export function withHomes(record: ClusterRecord, homes: readonly PrefixHome[]): ClusterRecord {
   const { regions } = record;
   return regions === undefined ? record : { ...withNextVersion(record), regions: { ...regions, homes } };
 }
 
-/** Marks this region as removed by another region. This is allowed even during a change of owners. */
+/** Marks this region as removed by another region. This is allowed even while partitions are moving. */
 export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
   const { regions } = record;
   if (regions === undefined) return record;
@@ -472,8 +474,8 @@ export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
 }
 
 /**
- * Adds the members that left between `before` and `record` to `formerNodes`. Other regions may still send back records written by these
- * members, and such records must be recognised as this region's own writes.
+ * Adds to `formerNodes` the members that are in `before` but no longer in `record`. Other regions may still send back data that these
+ * members wrote, and this region must recognise that data as its own.
  */
 export function withFormerNodes(before: ClusterRecord, record: ClusterRecord): ClusterRecord {
   const { regions } = record;
@@ -559,7 +561,7 @@ function refuseWhileMoving({ next }: ClusterRecord): void {
   if (next === undefined) return;
   throw new StoreError(
     'CONDITION_FAILED',
-    'a change of owners is in progress: wait until it is done, or cancel it',
+    'a membership change is still moving partitions: wait until it is done, or cancel it',
     { retryable: true },
   );
 }

@@ -1,5 +1,6 @@
 /**
- * Maps a key to its home region: the region that executes the key's atomic updates. Active-active keys have no home region (regions.ts).
+ * Maps a key to its home region: the region that executes the key's atomic updates. Active-active keys, which every region may write, have
+ * no home region (regions.ts).
  *
  * A node's store and request handlers share one `Homes` instance. The mapping changes only between configuration epochs, while no request
  * is in flight.
@@ -21,8 +22,8 @@ export type Home =
   /** Active-active: each region accepts blind (unconditional) writes independently. Atomic updates are not supported. */
   | { readonly kind: 'free' }
   /**
-   * The key is moving to another home region, and briefly has no home region. `isEnding` is true while its replicas in this region are
-   * still finishing in-flight updates.
+   * The key is moving to another home region, and briefly has none. `isEnding` is true while the key's replicas in this region are still
+   * finishing in-flight updates.
    */
   | { readonly kind: 'moving'; readonly isEnding: boolean };
 
@@ -48,7 +49,7 @@ export interface LateVersion {
 
 export class Homes {
   #regions: Regions | undefined;
-  /** All nodes that may have written in this region. */
+  /** The ids of all nodes of this region that may have written data, including former members. */
   #ownNodes: ReadonlySet<string> = new Set();
   /** The home region of keys that match no entry in `#prefixes`. */
   #ofOthers: Home = here;
@@ -61,7 +62,7 @@ export class Homes {
    */
   isGivingKeys = false;
   #hasToFetch = false;
-  /** Maps each region from which keys are moving here to an upper bound on the timestamps of its updates to those keys. */
+  /** For each region that is handing keys over to this region, an upper bound on the timestamps of its updates to those keys. */
   formerHomes: ReadonlyMap<string, number> = new Map();
 
   /** Applies a new multi-region configuration. `members` are the members of this region, including removed members. */
@@ -115,15 +116,15 @@ export class Homes {
   }
 
   /**
-   * Detects a late version: one that another region wrote before it learned that the key's home region
-   * had moved here. Undefined for any other version.
+   * Detects a late version: one that another region wrote before learning that this region had become the key's home region. Returns
+   * undefined for any other version.
    */
   lateVersion(
     version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isIntent' | 'history' | 'counter'>,
   ): LateVersion | undefined {
     if (this.#prefixes.length === 0 || this.of(version) !== here || isOfStore(version)) return undefined;
     const entry = this.#entryOf(version);
-    // Any writer outside this region may produce a late version, even an unknown node. Such a node may have joined and left the other
+    // A version can be late if any node outside this region wrote it, even an unknown node. Such a node may have joined and left the other
     // region during a network partition.
     if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;

@@ -1,4 +1,4 @@
-/** Finds the partitions that a node owns, and their other owners. */
+/** Finds the partitions that a node owns, and the other owners of those partitions. */
 
 import type { NodeId } from '../config.ts';
 import { holdersIn, type PlacementTable } from './placement.ts';
@@ -10,7 +10,7 @@ export interface OwnedPartition {
    * move.
    */
   readonly others: readonly NodeId[];
-  /** The number of owners. While the partition is moving, this is the number from before the move. */
+  /** The number of owners. While the partition is moving, this counts the owners from before the move. */
   readonly owners: number;
   readonly isMoving: boolean;
   /** True if the node becomes an owner through the current move. */

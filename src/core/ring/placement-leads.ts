@@ -1,9 +1,9 @@
 /**
- * Chooses the lead of each partition: its first owner, and the preferred target of client requests. Each member leads 1/`replicas` of the
- * partitions that it owns, rounded down or up.
+ * Chooses the lead of each partition: its first owner, and the preferred target of client requests. Each member leads 1/N of the partitions
+ * that it owns, rounded down or up, where N is `replicas`.
  *
- * Such an assignment always exists. Splitting each partition's lead role evenly among its owners gives a fractional solution. A flow
- * problem with integer bounds that has a fractional solution also has an integer solution.
+ * Such an assignment always exists. Splitting each partition's lead role evenly among its owners gives a fractional solution. This is a
+ * flow problem with integer bounds, so it then also has an integer solution.
  *
  * Lead roles are passed along chains of co-owners until each member has its share. Changing the lead of a partition moves no data.
  */

@@ -1,13 +1,13 @@
 /**
- * Assigns partitions to members, given how many slots (partition replicas) each member must own. As few replicas as possible move.
+ * Assigns partitions to members, given how many slots (partition replicas) each member must own. It moves as few replicas as possible.
  *
  * This is a min-cost flow problem: keeping a previous owner costs nothing, and a new owner costs one move. The algorithm starts from the
- * previous owners. It then gives vacant and surplus slots to members that have too few, each time along the cheapest chain of exchanges.
- * This is the successive shortest path algorithm, so the result has the fewest possible moves. Nearly all chains have a single edge, and
- * one pass over the partitions handles all such chains.
+ * previous owners. It then gives vacant and surplus slots to members that have too few, each time along the cheapest chain of transfers (A
+ * gives a slot to B, B gives one to C, and so on). This is the successive shortest path algorithm, so the result has the fewest possible
+ * moves. Nearly all chains are a single transfer, and one pass over the partitions handles all of those.
  *
- * A solution exists whenever no member has more than `partitions` slots and no zone exceeds its limit: sort all slots by zone and
- * member, and deal them out to the partitions round-robin (McNaughton's rule, 1959).
+ * A solution exists whenever no member has more than `partitions` slots and no zone exceeds its limit. To construct one, sort all slots by
+ * zone and member, and deal them out to the partitions round-robin (McNaughton's rule, 1959).
  */
 
 import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
@@ -30,7 +30,7 @@ export interface OwnersOptions {
 /** Returns the owners of each partition, in no particular order. */
 export function assignOwners(options: OwnersOptions): number[][] {
   const assignment = new OwnerAssignment(options);
-  // A previous owner that `keepPrevious` dropped can be swapped back in at no cost. Make these free exchanges before any that move data.
+  // A previous owner that `keepPrevious` dropped can be swapped back in at no cost. Make these free transfers before any that move data.
   if (assignment.keepPrevious()) assignment.balance(0);
   assignment.moveDirectly();
   assignment.balance(Number.POSITIVE_INFINITY);

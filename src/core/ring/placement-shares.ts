@@ -3,12 +3,12 @@
  *
  * There are partitions × replicas slots. A member's *fair share* is proportional to its weight, under two limits. First, no member owns a
  * partition twice, so it has at most `partitions` slots. Second, a zone owns as few replicas of each partition as possible. With at least
- * as many zones as replicas, the zone limit is one. Otherwise it is the smallest number that leaves a place for every replica, capped at
- * the zone's member count. Slots in excess of a limit go to the other members in proportion to their weights. So zones take precedence over
- * weights. If no limit is reached, the shares follow the weights exactly.
+ * as many zones as replicas, this zone limit is one. Otherwise it is the smallest limit that still allows every replica to be placed. A
+ * zone's limit never exceeds its member count. Slots in excess of a limit go to the other members in proportion to their weights. So zones
+ * take precedence over weights. If no limit is reached, the shares follow the weights exactly.
  *
- * The share of every zone and every member is then rounded down or up. Members that already hold more than their share are rounded up
- * first, so that rounding alone moves no data.
+ * The share of every zone and every member is then rounded down or up. A member's share is rounded up first if the member already holds
+ * more than that share, so that rounding alone moves no data.
  */
 
 import type { Member } from '../config.ts';

@@ -372,7 +372,7 @@ test('invalid members are refused by name', () => {
   const place = (members: readonly Member[], previous?: PlacementTable): PlacementTable =>
     computePlacement({ members, partitions: 8, replicas: 2, epoch: 1, ...(previous && { previous }) });
   assert.throws(() => place([]), { code: 'CONFIG_INVALID' });
-  assert.throws(() => place([first, second, first]), /n0 occurs twice/);
+  assert.throws(() => place([first, second, first]), /n0 is listed twice/);
   for (const weight of [0, -1, Number.NaN, Number.POSITIVE_INFINITY]) {
     assert.throws(() => place([first, { ...second, weight }]), /the weight of n1/);
   }

@@ -4,14 +4,15 @@
  * Partitions are fixed and of equal size, so only their owners change. The table is a pure function of the previous table and the set of
  * members. It guarantees that:
  *
- * - every member owns its fair share of replicas (placement-shares.ts), and is the first owner of 1/`replicas` of its partitions;
+ * - every member owns its fair share of replicas (placement-shares.ts), and is the first owner of 1/N of the partitions that it owns (N is
+ *   the replication factor);
  * - the owners of a partition are distinct members, spread over as many zones as possible;
  * - no other table with the same shares moves fewer replicas, relative to the previous table;
- * - if there are no more members than replicas, every member owns every partition.
+ * - if there are at most N members, every member owns every partition.
  *
  * Shares are rounded down or up. The owners after the first are ordered by a hash of partition and node (rendezvous hashing, Thaler &
- * Ravishankar 1998). So are the fallbacks: the non-owners that stand in for owners that are down. As a result, the load of a failed node
- * spreads evenly over the other nodes.
+ * Ravishankar 1998). The fallbacks (non-owners that stand in for failed owners) are ordered in the same way. As a result, the load of a
+ * failed node spreads evenly over the other nodes.
  */
 
 import type { Member, NodeId } from '../config.ts';
@@ -31,8 +32,8 @@ export interface PlacementTable {
   /** The configured replication factor N, even if there are fewer members. */
   readonly replicas: number;
   /**
-   * Returns the partition's N owners in preference order, or all members if there are fewer than N. While the partition is moving, its next
-   * owners are listed after the current owners.
+   * Returns the partition's N owners in preference order, or all members if there are fewer than N. While the partition is moving, its
+   * future owners are listed after the current owners.
    */
   owners(partition: number): readonly NodeId[];
   /** The partitions that are moving; undefined if there are none. */
@@ -66,7 +67,7 @@ export function owningMembers(placement: PlacementTable): readonly NodeId[] {
   return [...new Set(ofPartitions.flat())];
 }
 
-/** Maximum total size of the cached fallback lists (partitions × members). Larger tables do not cache them, to save memory. */
+/** Fallback lists are cached only if partitions × members is at most this number, to save memory. */
 const fallbacksKeptMax = 1 << 20;
 /**
  * A member's rank in a partition is `hash * ranksPerHash + member index`, so ranks are distinct. This value must exceed every member index.
@@ -130,7 +131,7 @@ export function placementOf(parts: {
   readonly members: readonly Member[];
   /** The owners of each partition, in preference order. */
   readonly owners: readonly (readonly NodeId[])[];
-  /** The next owners of each partition, while a membership change is in progress. */
+  /** The future owners of each partition, while a membership change is in progress. */
   readonly nextOwners?: readonly (readonly NodeId[])[] | undefined;
   /** Members that are permanently lost, along with their data. */
   readonly lost?: ReadonlySet<NodeId> | undefined;
@@ -147,8 +148,8 @@ export function placementOf(parts: {
 }
 
 /**
- * A 32-bit hash of a table's partition count, replica count, owners and fallbacks, including their order. Handshakes compare it in
- * addition to the epoch.
+ * A 32-bit hash of a table's partition count, replica count, owners and fallbacks, including their order. During a handshake, peers compare
+ * this hash as well as the epoch.
  */
 export function placementFingerprint(table: PlacementTable): number {
   const hashes = new Map<NodeId, number>();
@@ -227,7 +228,7 @@ function check(members: readonly Member[], partitions: number, previous: Placeme
   };
   if (members.length === 0) refuse('the cluster has no members');
   members.forEach(({ id, weight }, index) => {
-    if (id === members[index + 1]?.id) refuse(`node ${id} occurs twice`);
+    if (id === members[index + 1]?.id) refuse(`node ${id} is listed twice`);
     if (!(weight > 0 && weight < Number.POSITIVE_INFINITY))
       refuse(`the weight of ${id} must be a positive number, got ${weight}`);
   });

@@ -1,5 +1,5 @@
 /**
- * The state machine that moves a key prefix to another home region: the region that executes the atomic updates of its keys (homes.ts).
+ * The state machine that moves a key prefix to another home region. A key's home region executes the key's atomic updates (homes.ts).
  *
  * The former home region stops before the new home region starts. The prefix's entry (`PrefixHome`) goes through these states:
  *
@@ -8,9 +8,9 @@
  *   filling   the new home region fetches the data from the former home region. Active-active keys skip this state
  *   open      the new home region serves the keys, or they are active-active
  *
- * Only the current home region can start a move, and it can cancel the move until the entry leaves `stopped`. So the entries of a prefix
- * are totally ordered, by term (a counter of its moves) and then by state. If two regions have different entries, both adopt the later
- * entry.
+ * Only the current home region can start a move or cancel it. A move can be cancelled only in the states `ending` and `stopped`. So the
+ * entries of a prefix are totally ordered, by term (a counter of the prefix's moves) and then by state. If two regions have different
+ * entries, both adopt the later entry.
  *
  * If the home region is lost, another region takes over its keys (a forced failover). There is no region to fetch from, so the entry lists
  * the new home region as both source and destination. The entry's term is far higher than any term that the lost region may have reached in
@@ -22,7 +22,7 @@ import { byTag } from '../groups/named-groups.ts';
 import { limits } from '../limits.ts';
 import type { FormerRegion, PrefixHome, Regions } from './regions.ts';
 
-/** The placeholder home region of active-active keys. No region has this name. */
+/** The placeholder home region of active-active keys, which every region may write. No region has this name. */
 export const anyRegion = 'any';
 
 /** How far a forced failover advances the term: more than the number of moves that the lost region could start while unreachable. */
@@ -60,7 +60,7 @@ export function takenByForce(
 
 /**
  * Returns the entries that start moving prefixes from this region to their `wanted` home regions. Throws `BAD_REQUEST` if a move is not
- * allowed. Throws `HOME_AWAY` if a prefix has another home region, since only the home region can start a move.
+ * allowed. Throws `HOME_AWAY` if this region is not a prefix's current home region, since only that region can start a move.
  */
 export function givenAway(
   regions: Regions,
@@ -108,8 +108,8 @@ export function givenAway(
 }
 
 /**
- * Advances each entry that is waiting for this region by one state. `sinceMs` is an upper bound on the timestamps of updates started by the
- * former home region.
+ * Advances each entry by one state, if this region is responsible for the entry's next step. `sinceMs` is an upper bound on the timestamps
+ * of updates started by the former home region.
  */
 export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonly PrefixHome[] {
   return homes.map((entry): PrefixHome => {
@@ -123,8 +123,8 @@ export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonl
 
 /**
  * Returns the configuration after removing the region `name`. `since` is the version of the cluster record that removes it. This region
- * becomes the home region of all keys except active-active keys. They stay active-active, since a region that is added later may write them
- * too.
+ * becomes the home region of all keys except active-active keys. Those keys stay active-active, since a region that is added later may
+ * write them too.
  */
 export function withoutRegion(
   { here, homes = [], others, former = [] }: Regions,
@@ -179,7 +179,9 @@ function orderOf({ term, state }: PrefixHome): number {
   return term * states.length + states.indexOf(state);
 }
 
-/** Returns the most specific entry that covers all of `prefix`. Longer entries may override it for some keys under `prefix`. */
+/**
+ * Returns the most specific entry that covers all keys under `prefix`. Entries with longer prefixes may override it for some of those keys.
+ */
 function homeOfAll({ homes = [] }: Regions, prefix: string): PrefixHome | undefined {
   const wider = homes.filter((entry) => prefix.startsWith(entry.prefix));
   return wider.toSorted((left, right) => right.prefix.length - left.prefix.length)[0];
@@ -199,7 +201,10 @@ export function isHomeOfSome({ home, homes = [] }: Regions, region: string): boo
   return (others === undefined && home === region) || homes.some((entry) => entry.home === region);
 }
 
-/** Whether a key group overlaps `prefix`: either some of its keys or the record that stores the group may be under that prefix. */
+/**
+ * Whether a key group (a set of keys stored in one record) overlaps `prefix`. It does if any of its keys, or the key of its record, may
+ * start with `prefix`.
+ */
 function overlaps(group: string, prefix: string): boolean {
   if (group === byTag) return prefix === '' || prefix.startsWith('{');
   return group.startsWith(prefix) || prefix.startsWith(group);

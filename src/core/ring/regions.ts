@@ -2,11 +2,13 @@
  * Multi-region configuration. Regions are distant clusters that hold the same keys. Each has its own membership, replica placement,
  * consensus and clocks. Its cluster record (the cluster's configuration) lists the nodes of the other regions.
  *
- * Each key has a home region, which orders its updates; the other regions replicate them. Initially, all keys have the same home region. A
- * prefix may move to another home region, or become active-active, so that every region accepts writes to it (prefix-homes.ts).
+ * Each key has a home region, which orders the key's updates; the other regions replicate those updates. Initially, all keys have the same
+ * home region. A key prefix may move to another home region, or become active-active, so that every region accepts writes to it
+ * (prefix-homes.ts).
  *
- * Regions exchange data only while they agree on the settings and home regions of keys. So each request carries a checksum (`exchangeMark`)
- * of the sender's view of the receiving region's cluster record. The receiver replies only if its own record has the same checksum.
+ * Regions exchange data only while they agree on the settings and on each key's home region. So each request carries a checksum
+ * (`exchangeMark`) of the receiving region's cluster record, as the sender knows it. The receiver replies only if its own cluster record
+ * has the same checksum.
  */
 
 import type { NodeId, QuorumSettings, SharedSettings } from '../config.ts';
@@ -46,7 +48,10 @@ export interface PrefixHome {
   /** The former home region. */
   readonly from: string;
   readonly state: 'ending' | 'stopped' | 'filling' | 'open';
-  /** Upper bound (wall ms) on the timestamps of updates started by the former home region; 0 until that region has stopped updating. */
+  /**
+   * Upper bound (wall ms) on the timestamps of updates started by the former home region; 0 until that region has stopped executing
+   * updates.
+   */
   readonly sinceMs: number;
   /**
    * Present only after a forced failover: the time (wall ms) up to which the new home region had replicated all of the lost region's
@@ -70,11 +75,11 @@ export interface Regions {
   readonly others: readonly OtherRegion[];
   readonly former?: readonly FormerRegion[];
   /**
-   * Members that have left since keys moved to this region, for example in a forced failover. Records that they wrote are still treated as
-   * this region's own writes.
+   * Former members that left this region after it became the home region of some keys, for example through a forced failover. Data that
+   * they wrote is still treated as written by this region.
    */
   readonly formerNodes?: readonly NodeId[];
-  /** The name of the region that has removed this region, if any. All nodes in this region must then exit. */
+  /** If another region has removed this region, the name of that other region. All nodes in this region must then exit. */
   readonly givenUpBy?: string;
 }
 
@@ -94,7 +99,7 @@ export function strangerTerms(regions: Regions | undefined, founding: number): S
   return former === undefined ? {} : { since: former.since };
 }
 
-/** The description of itself that a cluster sends to another cluster when the two are linked as regions. */
+/** A cluster's description of itself. Two clusters exchange these when they are linked as regions. */
 export interface RegionOffer {
   readonly id?: string;
   readonly founding: number;
@@ -133,7 +138,10 @@ export interface RegionTerms {
   readonly regions?: Regions;
 }
 
-/** Maximum number of regions. While a third region was being added, the first two would disagree on the list of regions. */
+/**
+ * Maximum number of regions. A third is not supported, because the first two would disagree on the list of regions while it was being
+ * added.
+ */
 export const regionsMax = 2;
 
 /** Serialises the settings that regions must share. Two regions may exchange records only if they produce the same string. */
@@ -143,7 +151,7 @@ export function sharedTerms({ settings = {}, regions }: Omit<RegionTerms, 'versi
   return JSON.stringify([names, regions?.home, siblings, groups, wholeGroups, regions?.homes ?? []]);
 }
 
-/** The checksum that takes the place of the epoch in requests between regions; never 0. */
+/** Returns the checksum that requests between regions carry in their epoch field; never 0. */
 export function exchangeMark(terms: RegionTerms): number {
   return crc32(new TextEncoder().encode(`${terms.version} ${sharedTerms(terms)}`)) || 1;
 }

@@ -2,8 +2,8 @@
  * A token is the 64-bit hash of a key, stored as two unsigned 32-bit halves.
  *
  * The hash is the first 64 bits of MurmurHash3 x86_128 (Austin Appleby, public domain). That variant uses only 32-bit multiplications, so
- * computing it needs no BigInt. Sequential keys spread evenly, unlike with FNV. It is not a cryptographic hash: distinct keys may have
- * equal tokens, so each lookup by a token also compares the key itself.
+ * computing it needs no BigInt. Unlike FNV, it spreads sequential keys evenly. It is not a cryptographic hash. Distinct keys may have equal
+ * tokens, so each lookup by token also compares the key itself.
  */
 
 export interface Token {

@@ -2,12 +2,12 @@
  * A causal context is an opaque string that records which versions of a key a client has read. The client sends it back with its next
  * write.
  *
- * The context starts with a checksum of the key and the context's body. This detects a context that belongs to another key, which would
- * supersede versions that the client never saw.
+ * The context starts with a checksum of the key and the context's body. The checksum detects a context that belongs to another key. Such a
+ * context could supersede versions that the client never saw.
  *
  * A context lists the versions as spans: ranges of one writer's timestamps. It is sent in an HTTP header, so it is truncated to
- * `contextSpansMax` spans. Truncation is safe, since a truncated context supersedes fewer versions. But a replica that has missed an
- * overwrite may then return the overwritten version until it has caught up.
+ * `contextSpansMax` spans. Truncation is safe, since a truncated context supersedes fewer versions. But if a replica has missed an
+ * overwrite, it may then return the overwritten version until it has caught up.
  */
 
 import { readUint32, writeUint32 } from '../bytes.ts';
@@ -20,12 +20,12 @@ import type { Sibling } from './sibling-state.ts';
 
 const checksumBytes = 4;
 
-/** Maximum number of spans in a context. They encode to 3 KiB, well below the 16 KiB limit on headers. */
+/** Maximum number of spans in a context. This many spans take 3 KiB when encoded, well below the 16 KiB limit on headers. */
 const contextSpansMax = 128;
 
 /**
- * Encodes `seen` as a context. If it must be truncated, the spans that cover `siblings` (the versions returned to the client) are kept
- * first, then the most recent spans.
+ * Encodes `seen` as a context. If the context must be truncated, the spans that cover `siblings` (the versions returned to the client) have
+ * priority, followed by the most recent spans.
  */
 export function contextOf(
   key: Uint8Array,

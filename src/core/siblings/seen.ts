@@ -1,14 +1,15 @@
 /**
  * The causal context of a write to a key that keeps siblings: the versions of the key that the writer has seen.
  *
- * A version vector with the latest timestamp of each actor (coordinator) would be smaller, but would cover too much. A coordinator that is
- * not a replica of the key may not have seen its own earlier writes. So the context consists of spans. A span states that all of one
- * actor's versions in a range of timestamps have been seen. If a coordinator remembers its previous write to a key, its next write carries
- * the previous timestamp (`after`), so that the spans of the two writes can be merged.
+ * A version vector with the latest timestamp of each actor (coordinator) would be smaller, but would also cover versions that the writer
+ * has not seen. The reason is that a coordinator need not be a replica of the key, so it may not hold its own earlier writes. The context
+ * therefore consists of spans. A span states that all of one actor's versions in a range of timestamps have been seen. If a coordinator
+ * remembers its previous write to a key, its next write carries the previous timestamp (`after`). The spans of the two writes can then be
+ * merged.
  *
  * Last-write-wins (LWW) versions, written before the key kept siblings, are totally ordered. A writer that has seen one LWW version has in
- * effect seen all earlier LWW versions, whichever node wrote them. So the newest LWW version gets a span that starts at time zero, stored
- * under its actor id prefixed with `~`. Earlier releases preserve such spans.
+ * effect seen all earlier LWW versions, whichever node wrote them. So the newest LWW version gets a span that starts at time zero. That
+ * span is stored under the version's actor id, prefixed with `~`. Earlier releases preserve such spans.
  */
 
 import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
@@ -29,7 +30,10 @@ export const nothingSeen: Seen = new Map();
 const plainMark = '~';
 const beginning: HlcTime = { wallMs: 0, counter: 0 };
 
-/** Returns a context that covers one version. If `after` is given, the span starts there: the actor wrote no other version in between. */
+/**
+ * Returns a context that covers one version. If `after` is given, the span starts at that time. The actor must have written no other
+ * version of the key in between.
+ */
 export function seenOne({ wallMs, counter, actor }: Dot, after?: HlcTime): Seen {
   const to = { wallMs, counter };
   return new Map([[actor, [{ after: after ?? justBefore(to), to }]]]);

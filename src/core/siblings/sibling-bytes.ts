@@ -93,7 +93,7 @@ export function encodeSiblings({ siblings, seen }: SiblingState, isWrite = false
   return writer.frame;
 }
 
-/** Stores the time of the coordinator's previous write to the key in an already encoded write. */
+/** Updates an already encoded write in place: sets the time of the coordinator's previous write to the key. */
 export function writeAfter(value: Uint8Array, after: HlcTime): void {
   time.write(new FieldWriter(value, afterOffset), after);
 }

@@ -13,7 +13,10 @@ export interface SiblingPrefix {
    * timestamps at or after this time.
    */
   readonly sinceMs?: number;
-  /** The key groups that existed before siblings were enabled for this prefix. Their keys stay in the groups, and keep no siblings. */
+  /**
+   * The key groups (sets of keys stored in one record) that existed before siblings were enabled for this prefix. Their keys stay in the
+   * groups, and keep no siblings.
+   */
   readonly groups?: readonly string[];
 }
 
@@ -61,8 +64,8 @@ export class SiblingKeys {
   }
 
   /**
-   * A counter that is incremented whenever this node may have made a last-write-wins write to a key that keeps siblings. An increment
-   * invalidates the node's cached timestamps of its previous sibling writes.
+   * A counter that is incremented whenever this node may have written a last-write-wins version of a key that keeps siblings. The node
+   * caches the timestamp of its previous write to such keys, and an increment invalidates that cache.
    */
   get plainTimes(): number {
     return this.#plainTimes;
@@ -93,8 +96,8 @@ export class SiblingKeys {
   }
 
   /**
-   * Returns a cutoff time: a sibling written before it is superseded by any later last-write-wins version. The cutoff is the time at which
-   * siblings were enabled for the key, or Infinity if they are currently disabled.
+   * Returns a cutoff time. A sibling written before the cutoff is superseded by any last-write-wins version that is newer than the sibling.
+   * The cutoff is the time at which siblings were enabled for the key, or Infinity if they are currently disabled.
    */
   plainUntilMs(key: KeyBytes): number {
     const prefix = this.prefixOf(key);

@@ -2,10 +2,10 @@
  * Records of keys that keep siblings (concurrent versions). They are sent and stored like other records, but two such records are merged by
  * joining their sets of siblings.
  *
- * A joined record gets a later dot (version id: timestamp and actor) than both of its inputs, unless it equals the later input. This makes
- * the more complete record win in the index, in log replay and in the Merkle tree, all of which compare only dots. Usually the dot is
- * derived from the content, so replicas that joined the same writes in a different order hold identical records. If their dots do differ,
- * anti-entropy reconciles them.
+ * Each record has a dot (version id): a timestamp and a writer id. A joined record gets a later dot than both of its inputs, unless it
+ * equals the later input. This makes the more complete record win in the index, in log replay and in the Merkle tree, all of which compare
+ * only dots. Usually the dot is derived from the content. Replicas then hold identical records even if they joined the same writes in a
+ * different order. If the dots do differ, anti-entropy reconciles the records.
  */
 
 import { equalBytes } from '../bytes.ts';
@@ -21,12 +21,12 @@ import type { SiblingKeys } from './sibling-keys.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
 
 /**
- * The actor (writer id) in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, which
- * identifies its coordinator.
+ * The actor (writer id) in the dot of every joined record. It sorts after the actors of all nodes. Each sibling keeps its own dot, whose
+ * actor is the node that coordinated the write.
  */
 export const joinedActor = '~siblings';
 
-/** Whether a record holds siblings, or is a write to a key that keeps them. */
+/** Whether a record holds siblings. A new write to a key that keeps siblings also counts. */
 export function holdsSiblings(record: StoredRecord): boolean {
   return record.actor === joinedActor || record.hasContentType(siblingsType);
 }
@@ -58,7 +58,7 @@ export function plainRecordOf(record: StoredRecord, nowMs: number, checksum: Che
  */
 export function siblingsOf(record: StoredRecord): SiblingState {
   if (record.isIntent) {
-    // Siblings were enabled for the key during a transaction. The transaction may have been acknowledged, so keep its after image.
+    // Siblings were enabled for the key during a transaction. The transaction may have been acknowledged, so keep the value that it wrote.
     const { after } = decodeIntent(record);
     return after === undefined ? { siblings: [], seen: seenPlain(record.version.dot) } : siblingsOf(after);
   }
@@ -130,8 +130,8 @@ export function recordOf(key: Uint8Array, state: SiblingState, dot: Dot, checksu
 }
 
 /**
- * Derives the dot of a joined record from its state. It is the latest timestamp in the causal context, with the counter incremented once
- * for each sibling after the first. The result is always later than `after`.
+ * Derives the dot of a joined record from its state. The dot's timestamp is the latest one in the causal context, with the counter
+ * incremented once for each sibling except the first. The result is always later than the dot `after`.
  */
 export function dotOf({ siblings, seen }: SiblingState, after: Dot | undefined): Dot {
   const latest = latestSeen(seen) ?? { wallMs: 0, counter: 0 };
@@ -140,7 +140,7 @@ export function dotOf({ siblings, seen }: SiblingState, after: Dot | undefined):
   return nextDot(after);
 }
 
-/** Returns a dot for a joined record, with the next timestamp after `after`. */
+/** Returns a dot for a joined record, whose timestamp immediately follows the given one. */
 export function nextDot(after: HlcTime): Dot {
   return { ...countedOn(after, 1), actor: joinedActor };
 }

@@ -1,14 +1,14 @@
 /**
- * The state of a key that keeps siblings: its concurrent versions, and a causal context of all versions that their writers have seen
- * (dotted version vectors: Preguiça et al. 2010).
+ * The state of a key that keeps siblings: its concurrent versions (the siblings), and a causal context that covers all versions that the
+ * key's writers have seen (dotted version vectors: Preguiça et al. 2010).
  *
- * `joinStates` is commutative, associative and idempotent. It drops a version only if the other state has seen that version and no longer
- * contains it. So a write that carries the context of a read replaces the versions returned by that read, and preserves concurrent
- * versions.
+ * `joinStates` is commutative, associative and idempotent. It drops a version from one state only if the other state has seen that version
+ * and no longer contains it. So a write that carries the context of a read replaces the versions returned by that read, and preserves
+ * concurrent versions.
  *
  * Last-write-wins (LWW) versions date from a time when siblings were disabled for the key. Only the newest LWW version is kept, since LWW
  * writes replace earlier versions without a context. If siblings were disabled and later re-enabled, an LWW version written in between also
- * replaces the old siblings.
+ * replaces the siblings from the earlier period.
  */
 
 import { compareDots, type Dot } from '../record/dot.ts';
@@ -54,9 +54,11 @@ function holds({ siblings }: SiblingState, dot: Dot): boolean {
 }
 
 /**
- * Prunes the causal context. Drops each span that ends at or before `floorMs` (the tombstone GC watermark), unless it covers one of
- * `versions`, which a replica may still hold. Call it only for states older than the watermark. All replicas agree on the versions up to
- * the watermark, and no more of them can arrive, so the dropped spans are no longer needed.
+ * Prunes the causal context by dropping its spans (timestamp ranges) that end at or before `floorMs`, the tombstone GC watermark. A span is
+ * kept if it covers one of `versions`, since a replica may still hold those versions.
+ *
+ * Call this only for states older than the watermark. All replicas agree on the versions up to the watermark, and no more such versions can
+ * arrive. So the dropped spans are no longer needed.
  */
 export function forgetReplaced(
   { siblings, seen }: SiblingState,

@@ -23,7 +23,7 @@ import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
 export interface LedgerEntry {
   readonly dot: Dot;
   readonly isCommitted: boolean;
-  /** The keys that still hold unresolved intents of the transaction. */
+  /** The keys that still hold unresolved intents (provisional writes) of the transaction. */
   readonly keys: readonly Uint8Array[];
 }
 
@@ -38,7 +38,10 @@ export function ledgerKey(node: string, number: number): Uint8Array {
   return encoder.encode(`@db0/steps/${node}/${number}`);
 }
 
-/** Whether a key is internal. Client keys of database 0 are stored without the prefix `@db0/`, so they cannot collide. */
+/**
+ * Whether a key is internal, that is, starts with `@db0/`. Client keys of database 0 are stored without that prefix, so they cannot collide
+ * with internal keys.
+ */
 export function isOfStore(key: KeyBytes): boolean {
   return beginsWith(key, storePrefix);
 }

@@ -2,8 +2,8 @@
  * The shape of a partition's Merkle tree: which tokens each tree node covers.
  *
  * The root (depth 0) covers the whole partition, and each tree node has 16 children, selected by the next four bits of the token (Merkle
- * 1987; DeCandia et al. 2007, §4.7). A store keeps only the root's hash. It computes the hash of any other tree node on demand from that
- * node's tokens, which are adjacent in the ordered index.
+ * 1987; DeCandia et al. 2007, §4.7). The storage engine keeps only the root's hash. It computes the hash of any other tree node on demand,
+ * from the records in that node's token range. Those records are adjacent in the ordered index.
  */
 
 import { assert } from '../errors.ts';
@@ -42,7 +42,7 @@ export function treeChildren(node: TreeNode): readonly TreeNode[] {
   }));
 }
 
-/** Validates a tree node received from a peer: whether it exists in a cluster with `partitions` partitions. */
+/** Whether a tree node received from a peer is valid in a cluster with `partitions` partitions. */
 export function isTreeNode(node: TreeNode, partitions: number): boolean {
   return (
     isBelow(node.partition, partitions) &&

@@ -1,9 +1,10 @@
 /**
  * The Merkle tree walk of anti-entropy: finds the records that a peer holds and this node lacks (DeCandia et al. 2007, §4.7).
  *
- * The walk is a pure state machine, without I/O or timers. It starts at the roots of some partitions and descends where the Merkle hashes
- * (`sums`) differ. In a range with few versions, it compares version lists. In a range where this node holds almost nothing, it fetches
- * everything. One request is in flight at a time: `next` returns it, and one of the `on…` methods handles the reply.
+ * The walk is a pure state machine, without I/O or timers. It starts at the tree roots of the given partitions and descends where the
+ * Merkle hashes (`sums`) differ. In a token range with few record versions, it compares the two replicas' lists of versions. In a range
+ * where this node holds almost nothing, it fetches everything. One request is in flight at a time: `next` returns it, and one of the `on…`
+ * methods handles the reply.
  *
  * Repair only pulls: the peer runs its own walk to find the records that it lacks. Every reply, even an incorrect one, shrinks the
  * remaining tree, so a walk always terminates.
@@ -22,12 +23,12 @@ import { equalSums, type SummedVersion, type VersionSum } from './version-sum.ts
  */
 const listedVersionsMax = 64;
 /**
- * If the peer has at least this many times as many versions in a range as this node, fetching all its records is cheaper than comparing
- * version lists.
+ * If the peer's version count in a range is at least this multiple of the local count, fetching all of the peer's records is cheaper than
+ * comparing version lists.
  */
 const fetchAllRatio = 8;
 /**
- * If this node has at least this many times as many versions in a range as the peer, looking up the peer's tokens is cheaper than listing
+ * If the local version count in a range is at least this multiple of the peer's count, looking up the peer's tokens is cheaper than listing
  * all local versions.
  */
 const lookUpRatio = 4;
@@ -66,7 +67,7 @@ export class TreeWalk {
     this.#nodes = options.roots.map(treeRoot);
   }
 
-  /** The partitions in which the two replicas' versions up to `upToMs` differ, regardless of which replica is behind. */
+  /** The partitions in which the two replicas differ, regardless of which replica is behind. Only versions up to `upToMs` are compared. */
   get differentRoots(): readonly number[] {
     return this.#differentRoots;
   }

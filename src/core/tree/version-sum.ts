@@ -7,7 +7,7 @@
  * leaf (Merkle 1987; AdHash, Bellare and Micciancio 1997). An attacker could craft collisions, but members trust each other, so a sum only
  * has to detect accidental differences.
  *
- * A version is hashed as five 32-bit words. The version's slot in the index starts with the same words, so hashing allocates nothing:
+ * A version is hashed as five 32-bit words. Its slot in the storage index starts with the same words, so it can be hashed in place:
  *
  *   0 token high   1 token low   2 wall ms >>> 16   3 (wall ms & 0xffff) << 16 | counter   4 checksum
  *
@@ -36,8 +36,8 @@ export interface SummedVersion {
 }
 
 /**
- * `hashWords` returns the two halves of its hash in these variables, to avoid allocating an object for each write. The halves are
- * signed, here and in `RunningSum`, since V8 allocates numbers from 2^31 up on the heap.
+ * `hashWords` returns the two halves of its hash in these variables, to avoid allocating an object for each write. The halves are signed,
+ * here and in `RunningSum`, since V8 stores integers of 2^31 or more on the heap.
  */
 let hashHigh = 0;
 let hashLow = 0;

@@ -19,7 +19,7 @@ export interface AccessOptions {
   readonly now?: () => number;
 }
 
-/** Describes a refused request for the log. It must not contain passwords, or keys, which may also be secret. */
+/** Describes a refused request for the log. It must contain neither passwords nor data keys, since keys may also be secret. */
 export interface RefusedRequest {
   /** The user name; undefined if the client has not identified itself. */
   readonly user: string | undefined;
@@ -45,7 +45,9 @@ export class Access {
   readonly #observer: Observer;
   readonly #now: () => number;
   readonly #passwords: PasswordCheck;
-  /** For each kind of refusal, the time of its last log entry and the number of occurrences since then. Oldest entries come first. */
+  /**
+   * For each kind of refusal, the time of its last log entry and the number of occurrences since then. Ordered by that time, oldest first.
+   */
   readonly #logged = new Map<string, { readonly atMs: number; count: number }>();
 
   constructor({ users, observer, now = () => performance.now() }: AccessOptions) {
@@ -100,7 +102,8 @@ export class Access {
   /** Counts a refusal, and logs it unless the same refusal was logged recently. */
   refused({ user, address, reason }: RefusedRequest): void {
     this.#observer.count('access.refused');
-    // Group unknown names together, and IPv6 addresses by network. Otherwise a client could flood the log by varying them.
+    // Treat all unknown user names as one, and group IPv6 addresses by network. Otherwise a client could flood the log by varying its name
+    // or address.
     const known = user !== undefined && this.users?.named(user) !== undefined ? user : '';
     const source = JSON.stringify([known, sourceOf(address), reason]);
     const nowMs = this.#now();

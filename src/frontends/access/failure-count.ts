@@ -10,7 +10,7 @@ interface Failures {
 
 export class FailureCount {
   readonly #now: () => number;
-  /** The failures of each source (see `sourceOf`), oldest first. */
+  /** The failures of each address or IPv6 network (see `sourceOf`), oldest first. */
   readonly #bySource = new Map<string, Failures>();
 
   constructor(now: () => number) {

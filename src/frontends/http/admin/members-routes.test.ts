@@ -72,7 +72,7 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
 
   const second = await ask(harness, 'POST', '/cluster/wishes', { wishes: [{ id: 'n1', go: 'leave' }] });
   assert.deepEqual([second.status, second.body.code], [409, 'CONDITION_FAILED']);
-  assert.match(second.body.message, /a change of owners is in progress/);
+  assert.match(second.body.message, /a membership change is still moving partitions/);
   assert.equal((await ask(harness, 'POST', '/cluster/cancel')).status, 202);
   assert.equal((await ask(harness, 'POST', '/cluster/cancel', {})).status, 400);
 });
