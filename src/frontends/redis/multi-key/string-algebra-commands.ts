@@ -9,14 +9,17 @@ import { arrayReply, CommandError, integerReply, mapReply, type Reply } from '..
 import { bytesIn, setString } from '../strings/string-cell.ts';
 
 const none = Buffer.alloc(0);
-/** The maximum product of the two string lengths in `LCS`. At this limit, its table uses 64 MiB and takes about 100 ms to fill. */
+/**
+ * The maximum product of the two string lengths in `LCS`. At this limit, the dynamic programming table uses 64 MiB and takes about 100 ms
+ * to fill.
+ */
 const comparedMax = 2 ** 24;
 
 export const stringAlgebraCommands: readonly Command[] = [
   defineCommand(
     'bitop <AND | OR | XOR | NOT> destkey key [key ...]',
     'string write 2.6.0 denyoom @bitmap',
-    'Combines strings bitwise, and stores the result in a key. Returns its length.',
+    'Combines strings bitwise, and stores the result in a key. Returns the length of the result.',
     combineBits,
   ),
   defineCommand(

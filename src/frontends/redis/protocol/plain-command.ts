@@ -4,9 +4,9 @@
  *   *2 CRLF $3 CRLF GET CRLF $<length> CRLF <key> CRLF
  *   *3 CRLF $3 CRLF SET CRLF $<length> CRLF <key> CRLF $<length> CRLF <value> CRLF
  *
- * These two commands make up most pipelines. For them, allocating an array of argument views and looking up the name would cost more than
- * all other work of the frontend. The fast path never rejects a request. Incomplete, oversized or differently encoded requests fall back to
- * the general parser in `request-parser.ts`. Both parsers must read the same key and value from the same bytes.
+ * These two commands make up most pipelines. Allocating an array of arguments and looking up the command name would cost more than the rest
+ * of the frontend's work on such a request. The fast path never rejects a request. Incomplete, oversized or differently encoded requests
+ * fall back to the general parser in `request-parser.ts`. Both parsers must read the same key and value from the same bytes.
  */
 
 import { argumentOverheadBytes, type RequestLimits } from '../redis-limits.ts';
@@ -31,8 +31,8 @@ const bytesMin = headBytes + '$0\r\n\r\n'.length;
 const digitsMax = 9;
 
 /**
- * Reads `GET` and `SET` commands, one at a time. Its fields describe the last command read, because allocating an object per command would
- * double the cost.
+ * Reads `GET` and `SET` commands, one at a time. The reader's own fields describe the last command read, because allocating an object per
+ * command would double the cost.
  */
 export class PlainCommandReader {
   readonly #limits: RequestLimits;

@@ -4,8 +4,8 @@
  * All connections share one encoder. Small replies are written into a shared buffer, the slab. Large values are sent without being copied.
  *
  * `take` returns the encoded chunks. Once the socket has passed them to the kernel, the caller calls `rewind` so that their part of the
- * slab is reused. If it does not, later replies are written after those chunks, and the slab is left to the garbage collector when it is
- * full.
+ * slab is reused. Without `rewind`, later replies are written after those chunks. A full slab is replaced, and left to the garbage
+ * collector.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -35,9 +35,9 @@ export class ReplyEncoder {
   /** The slab offset of the first byte that is not yet part of a chunk. */
   #start = 0;
   #end = 0;
-  /** The slab offset at which the output of the next `take` starts. */
+  /** The slab offset of the first byte that the next `take` will return. */
   #takeStart = 0;
-  /** The slab offset at which the output of the last `take` started. Bytes before it may still be in use. */
+  /** The slab offset of the first byte that the last `take` returned. Earlier bytes may still be in use. */
   #takenFrom = 0;
   readonly #copier = new ShortCopier();
   #chunks: Buffer[] = [];

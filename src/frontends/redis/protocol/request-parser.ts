@@ -1,12 +1,12 @@
 /**
  * Parses Redis requests from a byte stream, in multibulk (`*2\r\n$3\r\nGET\r\n$1\r\na\r\n`) or inline format.
  *
- * The caller pushes bytes as they arrive, and reads complete requests one at a time. While a connection cannot start another request, the
- * remaining bytes stay unparsed.
+ * The caller pushes bytes as they arrive, and reads complete requests one at a time. Bytes are not parsed until the caller asks for the
+ * next request.
  *
  * Arguments are views into the pushed chunks, so a chunk must not be modified after it is pushed. An argument is copied only if it spans
- * chunks. While it waits for more bytes, the parser holds at most one partial request, whose size is bounded by the limits. The result does
- * not depend on where the stream is split. The limits and error messages follow Redis (`networking.c`).
+ * chunks. While waiting for more bytes, the parser holds at most one partial request, whose size is bounded by `RequestLimits`. The result
+ * does not depend on where the stream is split. The limits and error messages follow Redis (`networking.c`).
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -29,14 +29,14 @@ export class RequestParser {
   readonly #plain: PlainCommandReader;
   #chunk = nothing;
   #offset = 0;
-  /** The position at which the search for a line ending resumes, so that a line that arrives in many chunks is searched only once. */
+  /** The position at which the search for a line ending resumes. It prevents rescanning a line that arrives in many chunks. */
   #searchFrom = 0;
   #arguments: Buffer[] = [];
   /** The number of arguments of the current request that are still to be read; 0 between requests. */
   #missing = 0;
   /** Length of the current argument; -1 while it is unknown. */
   #length = -1;
-  /** The pieces received so far of an incomplete argument. */
+  /** The pieces of the current argument that have arrived so far. */
   #pieces: Buffer[] = [];
   #piecesBytes = 0;
   /** Size of the current request so far: its complete arguments, and the overhead of each. */
@@ -170,8 +170,8 @@ export class RequestParser {
   }
 
   /**
-   * Discards the bytes received so far of an argument of a rejected request. Returns true once the whole argument and its CRLF are
-   * discarded.
+   * Skips the available bytes of the current argument, because the request was rejected. Returns true once the whole argument and its CRLF
+   * have been skipped.
    */
   #passOver(): boolean {
     const missing = this.#length + 2 - this.#piecesBytes;
@@ -191,8 +191,8 @@ export class RequestParser {
     const wanted = this.#length - this.#piecesBytes;
     const available = this.#chunk.length - this.#offset;
     if (available < wanted + 2) {
-      // `push` prepends a small partial argument to the next chunk. A large argument is collected in pieces instead, so that no byte is
-      // copied twice.
+      // A small partial argument is left in place, and `push` joins it to the next chunk. A large argument is collected in pieces instead,
+      // so that no byte is copied twice.
       if (this.#length > this.#limits.lineBytesMax && available > 0) {
         const piece = this.#chunk.subarray(this.#offset, this.#offset + Math.min(available, wanted));
         this.#pieces.push(piece);

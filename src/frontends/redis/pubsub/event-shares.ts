@@ -1,12 +1,12 @@
 /**
  * Ensures that a cluster-mode client receives each keyspace notification only once.
  *
- * In Redis Cluster, a node sends notifications only for its own keys, so a cluster-mode client subscribes on every node. In this store,
- * every node delivers notifications for all keys, which would cause duplicates. So if one client subscribes to the same channel or pattern
- * on several nodes, those nodes divide the keys among themselves by hash slot.
+ * In Redis Cluster, a node sends notifications only for its own keys, so a cluster-mode client subscribes on every node. In this store, any
+ * node can deliver notifications for all keys, so such a client would get duplicates. Therefore, if one client subscribes to the same
+ * channel or pattern on several nodes, those nodes divide the keys among themselves by hash slot.
  *
- * Subscriptions are attributed to the same client if they have the same client name and start at about the same time. A client that
- * subscribes on only one node, or has never requested the cluster topology, gets all notifications from that node.
+ * Subscriptions are attributed to the same client if they have the same client name and start at about the same time. The keys are not
+ * divided if the client subscribes on only one node, or has never requested the cluster topology.
  */
 
 import { literalStartOf } from '../../../core/glob.ts';
@@ -61,8 +61,8 @@ export class EventShares {
   }
 
   /**
-   * Records a new subscription and announces it to the other nodes, if a cluster-mode client could receive keyspace notifications through
-   * it.
+   * Records a new subscription and announces it to the other nodes. Does nothing unless the client is in cluster mode and the subscription
+   * could match keyspace notifications.
    */
   add(session: Connection, kind: 'channels' | 'patterns', name: Buffer): void {
     if (!this.#server.clusterClients.knows(session)) return;
@@ -129,13 +129,13 @@ export class EventShares {
     let isShared = false;
     for (const { atMs, beside } of this.#alike({ client, name })) {
       const isTogether = this.#server.wallNow() - atMs < togetherMs;
-      // The client is resubscribing on that node, after the node restarted or the connection closed.
+      // Whether the client is resubscribing on the announcing node, after that node restarted or the connection closed.
       const isBack = beside.has(node) && beside.get(node) !== incarnation;
       if (isOver ? !beside.has(node) : !isTogether && !isBack) continue;
       isShared = true;
       beside.set(node, isOver ? undefined : incarnation);
     }
-    // Reply to the announcement. If the other node's subscription started later, that node ignored this node's own announcement.
+    // Reply, because the other node may have ignored this node's announcement. That happens if the client had not yet subscribed there.
     if (isShared && !isOver && to === undefined) this.#tell({ client, name, to: node });
   }
 }

@@ -1,8 +1,8 @@
 /**
  * Raises the keyspace event `evicted` when a key is evicted from a cache.
  *
- * Each replica evicts keys independently, so only the key's first live replica raises the event. It first confirms with a read that the key
- * is missing, because it may have evicted only an old version of a key that still exists.
+ * Each replica evicts keys independently, so only the key's first live replica raises the event. That replica may have evicted only an old
+ * version, so it first confirms with a read that the key is missing.
  */
 
 import type { GoneKeysListener } from '../../../storage/caches/store-caches.ts';

@@ -1,6 +1,6 @@
 /**
- * Keyspace notifications: pub/sub messages on the channels `__keyspace@0__:KEY` and `__keyevent@0__:EVENT`. They report writes by this
- * node's Redis clients, and keys that expire or are evicted.
+ * Keyspace notifications: pub/sub messages on the channels `__keyspace@0__:KEY` and `__keyevent@0__:EVENT`. They report expired keys,
+ * evicted keys, and writes by this node's Redis clients.
  *
  * A notification is sent once the write has taken effect. Like any pub/sub message, it may be lost. The setting `notify-keyspace-events` is
  * stored in an internal key, so it applies on all nodes and survives restarts.
@@ -34,8 +34,8 @@ const settingKey = Buffer.concat([keptPrefix, Buffer.from('notify-keyspace-event
 /** The delay before retrying a read of the setting when no quorum is available. */
 const retryMs = 1_000;
 /**
- * How long to wait before rereading the setting after the watch on its key fires. The delay limits the read rate: if the key shares a
- * record with other keys (a key group), the watch may fire immediately, and also fires when those other keys change.
+ * How long to wait before rereading the setting after the watch on its key fires. The delay limits the read rate when the key is stored in
+ * one record with other keys (a key group). In that case the watch may fire immediately, and also fires when any of those keys changes.
  */
 const newsMs = 100;
 
@@ -113,7 +113,9 @@ export class KeyEvents {
     this.#onFlags();
   }
 
-  /** Publishes the events of a key. `key` is the name that clients use in `database`, not the stored key. */
+  /**
+   * Publishes the events of a key. `key` is the name that clients use in `database`, not the internal name under which the key is stored.
+   */
   tell(key: Uint8Array, events: readonly string[], database: number): void {
     if (!this.isOn) return;
     for (const event of events) {

@@ -1,6 +1,6 @@
 /**
- * Buffers the side effects of a transaction or script until it commits: the pub/sub messages that it publishes, and the commands to report
- * to `MONITOR` clients.
+ * Buffers the side effects of a transaction or script until it commits. These are published messages, and commands to report to `MONITOR`
+ * clients.
  */
 
 import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
@@ -31,7 +31,7 @@ export class Outbox {
 
   /**
    * Buffers a pub/sub message, and returns the number of subscribers on this node that would currently receive it. Throws `CommandError` if
-   * the client may not publish it, and `StoreError` if it is too large.
+   * the client may not use the channel, and `StoreError` if the message is too large.
    */
   add(message: ChannelMessage): number {
     if (!this.#session.mayUseChannel(message.channel))

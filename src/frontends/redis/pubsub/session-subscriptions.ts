@@ -79,7 +79,8 @@ export class SessionSubscriptions implements Subscriber {
 
   receive(message: ChannelMessage, pattern: Uint8Array | undefined): void {
     const { channel, content, isSharded } = message;
-    // The user's permission may have been revoked. Check it on delivery, since a subscriber may never send another request.
+    // The user's permission may have been revoked since the subscription began. Check it on delivery, as a subscriber may never send
+    // another request.
     if (!this.#hasRight(pattern === undefined ? 'channels' : 'patterns', pattern ?? channel)) {
       if (isSentinelChannel(isSharded ? 'shards' : 'channels', pattern ?? channel)) return;
       return this.#session.hangUp('not_allowed');

@@ -4,7 +4,9 @@ import { numberArgument } from './lua-arguments.ts';
 import type { HostFunction } from './lua-machine.ts';
 import type { LuaStack } from './lua-stack.ts';
 
-/** Adding this constant to a number rounds it to an integer, and leaves the integer's low 32 bits in the low half of the double. */
+/**
+ * Adding this constant to a double rounds it to an integer. The low 32 bits of the sum's encoding are then the low 32 bits of that integer.
+ */
 const rounding = 2 ** 52 + 2 ** 51;
 const double = new DataView(new ArrayBuffer(8));
 

@@ -11,7 +11,7 @@ export function numberArgument(stack: LuaStack, index: number, name: string): nu
   throw badArgument(index, name, `number expected, got ${typeAt(stack, index)}`);
 }
 
-/** Reads a number argument and truncates it to an integer. If the argument is missing or nil, returns the default `absent`, if given. */
+/** Reads a number argument and truncates it to an integer. `absent` is an optional default for a missing or nil argument. */
 export function integerArgument(stack: LuaStack, index: number, name: string, absent?: number): number {
   if (absent !== undefined && (index > stack.top || stack.typeAt(index) === 'nil')) return absent;
   return Math.trunc(numberArgument(stack, index, name));

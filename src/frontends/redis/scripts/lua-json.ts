@@ -14,8 +14,8 @@ import { LuaError, type LuaStack } from './lua-stack.ts';
 /** The metatable field that marks a table as a JSON array. */
 const arrayMark = '__is_json_array';
 /**
- * The prefix of the placeholder string that stands for a non-JSON number, such as `nan`, during decoding. It cannot collide with real data,
- * because Lua strings contain only characters up to U+00FF.
+ * The prefix of the placeholder string that stands for a non-JSON number, such as `nan`, during decoding. The prefix cannot occur in real
+ * data, because Lua strings contain only characters up to U+00FF.
  */
 const numberMark = '\u2007';
 const int32Max = 2 ** 31 - 1;
@@ -106,7 +106,7 @@ export class JsonLibrary {
   }
 }
 
-/** Reads an optional integer argument. Returns `present`, the current setting, if the argument is omitted. */
+/** Reads an optional integer argument. If the argument is omitted, returns the setting's current value (`present`). */
 function integerAt(
   stack: LuaStack,
   name: string,
@@ -234,7 +234,7 @@ function pushJson(
   arrayMetatable: number | undefined,
   { decodeDepth, decodesInvalid }: Settings,
 ): void {
-  // Lua strings hold one byte per character, so convert Unicode escapes to UTF-8 bytes first.
+  // Each character of a Lua string is one byte, so convert Unicode escapes to UTF-8 bytes first.
   const bytes = text.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, bytesOfEscape);
   let value: unknown;
   try {
@@ -250,7 +250,9 @@ function pushJson(
   pushValue(stack, value, { arrayMetatable, depthLeft: decodeDepth, depthMax: decodeDepth });
 }
 
-/** Matches a number that C accepts but JSON does not. It also matches whole strings, so that their contents are left unchanged. */
+/**
+ * Matches a number that C accepts but JSON does not. Also matches whole JSON strings, so that numbers inside strings are left unchanged.
+ */
 const foreignNumber = /"(?:[^"\\]|\\.)*"|-?(?:0x[\da-f]+|nan|inf(?:inity)?|0\d[\d.e+-]*)(?![\w.])/gi;
 
 function markedNumber(text: string): string {

@@ -102,8 +102,8 @@ export class LuaMemory {
   }
 
   /**
-   * Returns the length of the string being copied, and counts it against the memory limit, since a script can pass the same large string
-   * many times.
+   * Returns the length of the string being copied, and counts that length against the memory limit. A script could otherwise exhaust memory
+   * by passing the same large string many times.
    */
   #countCopy(): number {
     const length = this.bytes.readUInt32LE(this.#lengthAt);
@@ -243,8 +243,8 @@ export class LuaStack {
   }
 
   /**
-   * Pushes the host function with this `id`. All host functions share one dispatcher, and `slot` is its index in the WebAssembly function
-   * table.
+   * Pushes the host function with this `id`. All host functions share one dispatcher. `slot` is the dispatcher's index in the WebAssembly
+   * function table.
    */
   pushHostFunction(slot: number, id: number): void {
     this.push(id);
@@ -284,7 +284,10 @@ export class LuaStack {
     return this.#api.lua_next(this.#state, index) !== 0;
   }
 
-  /** Counts the fields of the table on top of the stack. `last` is the largest key, or Infinity unless all keys are positive integers. */
+  /**
+   * Counts the fields of the table on top of the stack. `last` is the largest key if all keys are positive integers, and Infinity
+   * otherwise.
+   */
   countFields(): { readonly count: number; readonly last: number } {
     let count = 0;
     let last = 0;
@@ -317,7 +320,7 @@ export class LuaStack {
     );
   }
 
-  /** Calls the function below the arguments on the stack. Returns 0 or a Lua error code. */
+  /** Calls a function. The caller must first push the function, then its arguments. Returns 0 or a Lua error code. */
   call(options: { readonly arguments: number; readonly results: number; readonly handler?: number }): number {
     const { arguments: count, results, handler = 0 } = options;
     return this.#api.lua_pcall(this.#state, count, results, handler);

@@ -2,12 +2,12 @@
  * The Lua `struct` library, which packs and unpacks binary records: http://www.inf.puc-rio.br/~roberto/struct/
  *
  *   < >          little-endian (the default), big-endian
- *   !n           maximum alignment of n bytes; 8 without a number; 1 by default
+ *   !n           maximum alignment of n bytes (initially 1); ! alone means !8
  *   b h l i4     signed integers of 1, 2, 8 and (in this example) 4 bytes
  *   B H L T I4   unsigned integers
  *   f d          floats of 4 and 8 bytes
  *   s            a zero-terminated string
- *   c5           5 bytes; c0 packs a whole string, and when unpacking takes its length from the previous value
+ *   c5           5 bytes; c0 packs a whole string, or unpacks as many bytes as the previous value specifies
  *   x            a byte of padding
  */
 

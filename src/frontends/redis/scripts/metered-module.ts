@@ -13,7 +13,7 @@ const sectionIds = { import: 2, global: 6, export: 7, code: 10 };
 const externalKinds = { function: 0, table: 1, memory: 2, global: 3 };
 const i32 = 0x7f;
 
-/** The export name of the counter. It starts at 1, so the first loop iteration calls the import. */
+/** The name under which the counter is exported. The counter starts at 1, so the first loop iteration calls the import. */
 const iterationsLeftExport = 'iterationsLeft';
 
 /**
@@ -142,7 +142,7 @@ function loopsIn(code: Uint8Array): readonly number[] {
 
 /**
  * Matches a sequence of instructions other than `loop` and `br_table`. The module has several hundred thousand such instructions, and is
- * scanned at node startup. This regular expression is ten times as fast as a JavaScript loop, which the JIT would not have compiled yet.
+ * scanned at node startup. The JIT has not warmed up by then, so this regular expression is ten times as fast as a JavaScript loop.
  */
 const plainInstructions = ((): RegExp => {
   // LEB128: seven bits per byte; the last byte has its high bit clear.

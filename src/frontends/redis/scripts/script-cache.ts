@@ -13,7 +13,7 @@ export interface Script extends ScriptHeader {
   /** The SHA-1 of the source, in lower-case hexadecimal. */
   readonly sha: string;
   readonly source: Buffer;
-  /** Set if the script is a generated call of a library function (`FCALL`). `sha` then holds the function's name. */
+  /** Set if the script was generated to call a library function (`FCALL`). `sha` then holds the function's name. */
   readonly kind?: 'function';
 }
 

@@ -31,7 +31,7 @@ export function callOfScript(
  * Creates the handler of a command that runs scripts. `read` parses the command's arguments, and throws `CommandError` if they are invalid.
  */
 export function runningScripts(runner: ScriptRunner, read: (words: Words) => ScriptCall): Bodies['script'] {
-  /** The call of each request. A consensus retry reuses the same object, so that a killed call also fails when it is retried. */
+  /** The parsed call of each request. A consensus retry reuses the same `ScriptCall`, so that a killed script stays killed. */
   const begun = new WeakMap<Words, ScriptCall>();
   return (cell, words) => {
     const call = begun.get(words) ?? read(words);

@@ -18,7 +18,7 @@ import type { ScriptRunner } from './script-runner.ts';
 import { bySubcommand, type SubcommandsBody } from '../subcommands.ts';
 
 const none = Buffer.alloc(0);
-/** `#`, the first byte of a shebang line, which few scripts have. */
+/** The byte `#`, which starts a shebang line. Few scripts have such a line, so this byte is checked before any parsing. */
 const headerMark = 0x23;
 
 const byHash =

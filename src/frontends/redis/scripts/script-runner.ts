@@ -40,7 +40,7 @@ export class ScriptRunner {
   readonly #loaded = new Map<Script, { readonly memory: KeptMemory; readonly run: number }>();
   #runs = 0;
   readonly #running = new Set<RunningScript>();
-  /** Killed calls are remembered, since a consensus retry may run them again. */
+  /** The calls that have been killed. If a consensus retry runs such a call again, the call fails again. */
   readonly #killed = new WeakSet<ScriptCall>();
 
   constructor(commandOf: FindCommand) {
@@ -58,7 +58,7 @@ export class ScriptRunner {
   }
 
   /**
-   * Runs a script. The result is deterministic, given the same values and random numbers. Throws `StoppedOperation` if the script was
+   * Runs a script. The result is deterministic, given the same key contents and random numbers. Throws `StoppedOperation` if the script was
    * aborted.
    */
   *run(call: ScriptCall, cell: KeyCell): Parts<Reply> {

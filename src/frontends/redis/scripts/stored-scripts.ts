@@ -1,6 +1,6 @@
 /**
- * Stores the scripts of `SCRIPT LOAD` for all nodes, so that `EVALSHA` also works after a restart, on a new node, or after the client
- * switches nodes.
+ * Stores scripts from `SCRIPT LOAD` where all nodes can read them. `EVALSHA` therefore also works after a restart, on a new node, or after
+ * the client switches nodes.
  *
  * Programs such as Bee-Queue load their scripts once, and from then on send only the SHA-1. The scripts are stored as fields of one hash,
  * which is replicated like any other key. The number of scripts is limited, so that they cannot fill the disk: at the limit, a new script

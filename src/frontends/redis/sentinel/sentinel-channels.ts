@@ -1,5 +1,5 @@
 /**
- * The channels to which Sentinel clients subscribe. These subscriptions need no authentication and no channel permission, since many
+ * The channels to which Sentinel clients subscribe. Subscribing to them needs no authentication and no channel permission, since many
  * clients send no password to a sentinel. A subscriber without channel permission gets only the node's own Sentinel events, never a message
  * that another client has published.
  */
@@ -7,8 +7,8 @@
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
 
 /**
- * The channel names. Clients subscribe to several in one command, and fail if any is rejected. The last three are patterns that node-redis
- * uses.
+ * The channel names. Clients subscribe to several channels in one command, and fail if any of them is rejected. The last three entries are
+ * patterns that node-redis uses.
  */
 export const sentinelChannels: readonly string[] = [
   ...['+switch-master', '+sdown', '-sdown', '+odown', '-odown', '+slave', '+sentinel'],
@@ -21,7 +21,10 @@ export function isSentinelChannel(kind: SubscriptionKind, name: Uint8Array): boo
   return kind !== 'shards' && names.some((each) => each.equals(name));
 }
 
-/** Whether a call only subscribes to Sentinel channels, or is a `PING` or an unsubscribe command from a subscriber. */
+/**
+ * Whether a call subscribes only to Sentinel channels. Also true for `PING`, `UNSUBSCRIBE` and `PUNSUBSCRIBE` on a connection that has
+ * subscriptions.
+ */
 export function isSentinelSubscription(
   call: { readonly name: string; readonly words: readonly Buffer[] },
   subscriptions: { readonly total: number },

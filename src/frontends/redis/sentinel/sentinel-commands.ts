@@ -1,7 +1,7 @@
 /**
- * `SENTINEL`: the queries by which clients find a master. The cluster picks one healthy node (the "named node") and presents it as a master
- * that has no replicas. Every node acts as a sentinel. Reply fields are strings, in the same order as in Redis, since Predis reads them by
- * position.
+ * The `SENTINEL` subcommands, which clients use to find a master. The cluster picks one healthy node (the "named node") and presents it as
+ * a master that has no replicas. Every node acts as a sentinel. Reply fields are strings, in the same order as in Redis, since Predis reads
+ * them by position.
  */
 
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
