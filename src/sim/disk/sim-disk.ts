@@ -1,12 +1,12 @@
 /**
- * An in-memory disk that gives exactly POSIX's guarantees. Bytes are durable after an fsync of the file, names after an fsync of the
- * folder, and a crash drops unsynced data or leaves it partially written (torn).
+ * An in-memory disk that gives exactly POSIX's guarantees. File content is durable after an fsync of the file, and a file name after an
+ * fsync of its directory. A crash drops unsynced data or leaves it partially written (torn).
  *
  * A write becomes visible, though not durable, when it completes, not when it is requested. This exposes code that fsyncs or reads without
  * awaiting its write. After `crash` all existing file handles, locks and operations are invalid: operations in flight never settle, and
  * later operations reject with `STORE_CLOSED`. Code that may still run after the crash, such as another async task of the same node, must
- * use the handle from `session()`, which the crash invalidates. Calls on the disk itself always go to the newest session, and so keep
- * working.
+ * use the handle from `session()`, which the crash invalidates. Calls made directly on the `SimDisk` keep working, because they always use
+ * the newest session.
  *
  * Without `schedule` an operation takes one microtask, so unit tests need no scheduler.
  */
@@ -239,7 +239,7 @@ export class SimDisk implements Disk {
     });
   }
 
-  /** Counts an operation, calls the hook and checks the planned faults. */
+  /** Counts an operation, calls `beforeOperation`, and returns the failure to inject, if any. */
   #admit(operation: DiskOperation, path: string): ReturnType<DiskFaults['take']> {
     const index = this.#operations++;
     try {

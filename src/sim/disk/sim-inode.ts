@@ -1,11 +1,12 @@
 /**
- * The content of a simulated file in two states: `written`, which reads see, and `durable`, which survives a power loss. The writes that
- * separate the two states are kept in a list.
+ * The content of a simulated file in two states: `written`, which reads see, and `durable`, which survives a power loss. A list holds the
+ * writes that are not durable yet.
  *
  * An fsync makes durable exactly the writes that had completed when it was requested. After a failed fsync those writes are abandoned:
  * reads still see them, but no later fsync makes them durable. Page caches behave like this (Rebello et al., "Can Applications Recover from
- * fsync Failures?", 2020). A power loss may leave any subset of the unsynced writes, each torn at any byte, or only the new file length,
- * filled with zeros. Each write is timestamped, so that a checker knows which writes a power loss could destroy.
+ * fsync Failures?", 2020). Any subset of the unsynced writes may survive a power loss, and each may be torn at any byte. A file may also
+ * keep its new length but lose the new data, which then reads as zeros. Each write is timestamped, so that a checker knows which writes a
+ * power loss could destroy.
  */
 
 import type { Random } from '../../ports/random.ts';
@@ -34,8 +35,8 @@ export class SimInode {
   readonly durable = new PagedBytes();
   #unsynced: Change[] = [];
   /**
-   * The number of changes removed from the front of `#unsynced`, so that positions returned by `syncMark` stay valid while other fsyncs
-   * finish.
+   * The number of changes removed from the front of `#unsynced`. Counting them keeps the positions returned by `syncMark` valid while other
+   * fsyncs finish.
    */
   #settled = 0;
   readonly #inFlight = new Set<WriteInFlight>();

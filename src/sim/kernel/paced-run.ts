@@ -2,8 +2,8 @@
  * Runs a simulation interactively: after each event it yields to the real event loop for one tick.
  *
  * Pending microtasks run during that tick, whereas `runWorld` (simulation.ts) drains them synchronously. No other code touches the
- * simulation between events, so both produce the same history, but this class is ten times slower. Virtual time does not advance between
- * calls of `play`.
+ * simulation between events, so `PacedRun` and `runWorld` produce the same history. `PacedRun` is ten times slower. Virtual time does not
+ * advance between calls of `play`.
  */
 
 import { StoreError } from '../../core/errors.ts';

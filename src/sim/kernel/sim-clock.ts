@@ -15,7 +15,7 @@ export const simulationStartWallMs = 1_893_456_000_000;
 
 /** A timer fires late by up to this much, as real timers do. */
 const timerLatenessMicrosMax = 1_000;
-/** Maximum delay before a `nextTurn` callback runs, unless earlier callbacks hold it up. */
+/** Maximum delay before a `nextTurn` callback runs, unless it must wait for earlier callbacks. */
 const turnMicrosMax = 40;
 
 /** The clock hardware of a machine. */
@@ -83,7 +83,8 @@ export class SimClock implements Clock {
     this.#scheduler = options.scheduler;
     this.#random = options.random;
     this.#scope = options.scope;
-    // The timers of a killed process never fire. Cancel them, or they would stay in the scheduler until they are due, which can take a day.
+    // The timers of a killed process never fire. Cancel them, or they would stay in the scheduler until their due time, which may be a day
+    // away.
     this.#scope.onKilled(() => {
       for (const cancel of this.#timers) cancel();
       this.#timers.clear();
@@ -105,11 +106,11 @@ export class SimClock implements Clock {
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
     const latenessMicros = this.#random.below(timerLatenessMicrosMax);
-    // The drift conversions round, so add one microsecond to keep the timer from firing early.
+    // The conversion for clock drift rounds its result, so add one microsecond to keep the timer from firing early.
     const delayMicros = this.#hardware.trueMicros(Math.max(0, delayMs) * 1000 + 1) + latenessMicros;
     const cancel = this.#scheduler.after(delayMicros, () => {
       this.#scope.enter(() => {
-        // A timer that came due during a pause can still be cancelled by a callback that runs before it.
+        // A timer that became due while the process was paused can still be cancelled by an earlier queued callback.
         if (this.#timers.delete(cancel)) callback();
       });
     });

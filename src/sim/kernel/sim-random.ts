@@ -68,7 +68,8 @@ export class SimRandom implements Random {
   }
 
   /**
-   * An integer in [from, to], skewed towards `from`. The upper half of the range is discarded repeatedly, each time with probability 3/4.
+   * An integer in [from, to], skewed towards `from`. Before the draw, the range is halved towards `from` repeatedly. Each further halving
+   * has a probability of 3/4.
    */
   skewed(from: number, to: number): number {
     let span = to - from;

@@ -1,5 +1,5 @@
 /**
- * Runs one simulation from a seed, under virtual time. The async function that drives the scenario is called the flow.
+ * Runs one simulation from a seed, under virtual time. The *flow* is the async function that drives the scenario.
  *
  * The run is one synchronous call that executes events until the flow has settled. If the event queue empties first, the flow is
  * deadlocked, and the run fails with an error. Call `runWorld` from a macrotask (`inMacrotask`).

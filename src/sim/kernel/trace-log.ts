@@ -21,7 +21,7 @@ export type TraceKind =
   | 'process'
   /** A fault is injected. Field: `fault`, a name from `fault-kinds.ts`. */
   | 'fault'
-  /** A free-form note, such as the details of a fault or that it has ended. Field: `text`. */
+  /** A free-form note, such as the details of a fault or the end of a fault. Field: `text`. */
   | 'note'
   /** A client sends a request. Fields: `id`, `operation`, `key`, and for a put `valueBytes`. */
   | 'request'
@@ -36,7 +36,7 @@ export type TraceKind =
   | 'disk'
   /** A record is merged, read, or stored as a hint. Fields: `key`, `text`, `value` (truncated). */
   | 'store'
-  /** A node writes a log entry. Fields: `level`, `event`, `message`. */
+  /** A node logs a message. Fields: `level`, `event`, `message`. */
   | 'log';
 
 export type TraceFields = Readonly<Record<string, string | number | undefined>>;
@@ -76,7 +76,7 @@ export function keyText(key: Uint8Array): string {
   return decoder.decode(key);
 }
 
-/** The prefix of a value as text for a trace. */
+/** The first bytes of a value, as text for a trace. */
 export function valueText(value: Uint8Array): string {
   return decoder.decode(value.subarray(0, valueBytesMax));
 }

@@ -11,8 +11,9 @@
  * tombstone's dot, or null), `unavailable`, `lost` and `not-sent`. A dot is a version id. A value is represented by the id of the put that
  * wrote it.
  *
- * A write with the output `unknown` or `lost` may have taken effect, or may do so later. A write with `refused` or `not-sent` never takes
- * effect. As checkers require, a client's operations never overlap, and a client is not reused after a write that may still take effect.
+ * A write with the output `unknown` or `lost` may have taken effect, or may do so later. A write with the output `refused` or `not-sent`
+ * never takes effect. External checkers require that a client's operations never overlap, so a client is not reused after a write that may
+ * still take effect.
  */
 
 import { formatDot } from '../../core/record/dot.ts';

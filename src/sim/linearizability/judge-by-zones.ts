@@ -3,16 +3,17 @@
  * Comput. 1997, §4.1).
  *
  * Values are unique, so in any valid order a write is directly followed by the reads of its value. The write and these reads form a
- * *cluster*. The *zone* of a cluster is the interval between the earliest end and the latest start of its operations. Cluster A must
- * precede cluster B if some operation of A ended before an operation of B started, that is, if A's earliest end is before B's latest start.
+ * *cluster* (the paper's term, unrelated to a cluster of nodes). The *zone* of a cluster is the interval between the earliest end and the
+ * latest start of its operations. Cluster A must precede cluster B if some operation of A ended before an operation of B started, that is,
+ * if A's earliest end is before B's latest start.
  *
  * A history is linearizable if and only if both conditions hold:
  *
  * - No read ended before the write of its value started.
  * - No two clusters must each precede the other. Longer cycles need no check, because they always contain such a pair.
  *
- * A write with an unknown outcome has no end time, so the earliest end of its cluster comes from its reads. If it was never read, its
- * cluster need not precede any other.
+ * A write with an unknown outcome has no end time, so the earliest end of its cluster comes from its reads. If its value was never read,
+ * its cluster need not precede any other.
  */
 
 import type { RegisterOperation, RegisterVerdict } from './register.ts';

@@ -1,13 +1,12 @@
 /**
  * Converts the operations on one key to the history of a register whose values are dots (version ids: a timestamp and its writer).
  *
- * A write is *indeterminate* if its outcome was `unknown` or it got no reply. If the client never learned the write's dot, the dot is
- * recovered from a read that returned it. A put is matched to that read by its value. A tombstone has no value, so an unmatched tombstone
- * is attributed to the earliest unanswered delete sent to the node that created the tombstone.
+ * A write is *indeterminate* if its outcome was `unknown` or it got no reply. If the client never learned the write's dot, the dot is taken
+ * from a read that returned the written version. A put is matched to such a read by its value. A tombstone has no value, so an unmatched
+ * tombstone is attributed to the earliest unanswered delete on the node that created the tombstone.
  *
- * A write is *overtaken* if its timestamp is lower than that of a version that was acknowledged or read before the write started. It loses
- * under last-write-wins even though it happened later. Overtaken writes are the only way in which a key is weaker than a linearizable
- * register.
+ * A write is *overtaken* if a version with a higher timestamp had been acknowledged or read before the write started. The write loses under
+ * last-write-wins even though it happened later. Overtaken writes are the only way in which a key is weaker than a linearizable register.
  */
 
 import { compareDots, formatDot, nodeOfActor, type Dot } from '../../core/record/dot.ts';

@@ -1,7 +1,7 @@
 /**
  * Determines which cluster records (the cluster's membership and settings) an earlier release can read. The simulator runs the current code
- * in place of that release, so without this filter it would accept records that the real release cannot read. A compatibility level is the
- * version of the formats and protocols that a cluster uses (`core/ring/cluster-level.ts`).
+ * in place of that release, so without this filter a simulated old node would accept records that the real release cannot read. A
+ * compatibility level is the version of the formats and protocols that a cluster uses (`core/ring/cluster-level.ts`).
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -19,8 +19,8 @@ const fieldsByLevel: readonly (readonly string[])[] = [
 const timeoutBytes = 4;
 
 /**
- * A cluster record as sent between nodes. Above the first compatibility level it is nested in the field `later`, so that releases that
- * support only the first level reject it.
+ * A cluster record as sent between nodes. Above the first compatibility level, the record is nested in the field `later`. This makes a
+ * release that supports only the first level reject the record.
  */
 interface SentRecord {
   readonly later?: SentRecord;

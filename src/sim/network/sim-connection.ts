@@ -233,7 +233,7 @@ export class SimConnection {
     if (!this.ends[0].isOpen && !this.ends[1].isOpen) this.#network.forget(this);
   }
 
-  /** Marks the end of a dead process as closed, without notifying the other end. */
+  /** Closes the connection's end that belongs to a dead process, without notifying the other end. */
   abandon(transport: ConnectedLife): void {
     this.#isAbandoned = true;
     for (const end of this.ends) {

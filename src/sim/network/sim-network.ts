@@ -22,7 +22,7 @@ import type { ProcessScope } from '../kernel/process-scope.ts';
 const silenceMicros = { min: 1_000_000, max: 6_000_000 };
 /** The connections of a dead process are reset within this time. */
 const resetMicrosMax = 2_000;
-/** A restarted machine resets the connections of its previous process within this time. */
+/** After a machine restarts, the connections of its previous process are reset within this time. */
 const staleResetMicrosMax = 500_000;
 
 export class SimNetwork implements ConnectionNetwork, TransportNetwork {
@@ -114,7 +114,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return this.#linkConditions.get(linkName(from, to)) ?? this.conditions;
   }
 
-  /** Blocks traffic in one direction. The affected connections time out unless it is unblocked in time. */
+  /** Blocks traffic in one direction. The affected connections time out unless the traffic is unblocked soon enough. */
   block(from: NodeId, to: NodeId, manner: Blocked = 'drop'): void {
     this.#blocked.set(linkName(from, to), manner);
     for (const connection of this.#connections) {

@@ -45,7 +45,7 @@ interface OpenPeer {
   readonly end: ConnectionEnd;
   readonly identity: PeerIdentity;
   readonly speaks: number;
-  /** When the last frame arrived. Before the first frame, when the connection opened. */
+  /** When the last frame arrived or, if none has arrived yet, when the connection opened. */
   lastHeardMicros: number;
 }
 
@@ -90,7 +90,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return this.self.id;
   }
 
-  /** True if this transport has started, and is neither stopped nor dead. */
+  /** True if this transport has started and has not been stopped, and its process is alive. */
   get isListening(): boolean {
     return this.#handler !== undefined && this.scope.isAlive;
   }
@@ -181,8 +181,8 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   /**
-   * Whether a peer announces the expected cluster id. A node from an unrelated cluster passes this check, but is refused later in the
-   * handshake.
+   * Whether a peer announces the expected cluster id. Also returns true for a node from an unrelated cluster, because a later step of the
+   * handshake refuses such a node.
    */
   isOfCluster(peer: ConnectedLife): boolean {
     const region = this.#regionOf(peer);
@@ -261,8 +261,8 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   /**
-   * Called when a connection has closed. A paused process handles this only when it resumes, and may have a new connection to the peer by
-   * then.
+   * Called when a connection has closed. A paused process handles the close only when it resumes. By then it may have a new connection to
+   * the peer.
    */
   lost(connection: SimConnection, peer: ConnectedLife, reason: string): void {
     this.scope.enter(() => {

@@ -1,6 +1,6 @@
 /**
  * The kinds of faults that a simulation run can have, and the probability that the run's plan enables each kind. `fault-injector.ts`
- * injects them.
+ * injects the faults.
  *
  * This is swarm testing (Groce et al., ISSTA 2012): each run enables a random subset of the kinds. If all kinds were always enabled, the
  * runs would miss bugs that need many faults of one kind and none of another.
@@ -27,8 +27,8 @@ interface Draw {
 }
 
 /**
- * For each kind of fault, a function that decides whether to enable it. They are called in this order. A new kind must use `random.fork`,
- * so that existing seeds keep their plans.
+ * For each kind of fault, a function that decides whether to enable it. The functions are called in the order listed. A new kind must use
+ * `random.fork`, so that existing seeds keep their plans.
  */
 const kinds = {
   kills: ({ crash }) => crash(),

@@ -35,7 +35,8 @@ export function plannedCluster(
   const members = Array.from({ length: plan.nodes }, (_, index) => plannedMember(plan, index + 1, letter));
   const clocks = world.random.fork(network === undefined ? 'clocks' : `clocks ${letter}`);
   const around = (max: number): number => clocks.between(-max, max);
-  // In half of the runs with key groups, start at the first compatibility level, so that keys exist before groups are enabled.
+  // In half of the runs with key groups, start at the first compatibility level, which has no groups. Some keys then exist before groups
+  // are enabled.
   const isOlder = groups.length > 0 && world.random.fork('older').below(2) === 0;
   return new SimCluster(world, {
     members,
@@ -63,8 +64,8 @@ export function plannedCluster(
 }
 
 /**
- * The plan's rolling upgrade, if any. It starts from `world.otherRelease`, or else from the current code limited to a random earlier
- * compatibility level.
+ * The plan's rolling upgrade, if any. The old release is `world.otherRelease` if that is set, and otherwise the current code limited to a
+ * random earlier compatibility level.
  */
 function plannedUpgrade(world: World, { upgradedAtMicros }: SwarmPlan): ClusterOptions['upgrade'] {
   if (upgradedAtMicros === undefined) return undefined;

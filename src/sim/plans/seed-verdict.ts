@@ -80,7 +80,7 @@ export function logStoreOf(plan: SwarmPlan): OpenStore {
       checksum: crc32,
       partitions: config.partitions,
       durability: plan.durability,
-      // Set here because a node that runs another release does not pass the sibling key prefixes to its store.
+      // Set here, because a node that runs another release does not tell its store which key prefixes keep siblings (concurrent versions).
       siblings: new SiblingKeys(config.siblings),
       valueBytesMax: config.valueBytesMax,
       segmentBytesMax: plan.segmentBytesMax,

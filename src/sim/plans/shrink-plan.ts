@@ -30,7 +30,7 @@ export interface ShrunkPlan {
 
 /**
  * Shrinks the plan until every further reduction makes the failure disappear, or `isOver` returns true. `failingSeed` must run a plan with
- * several seeds and return a seed that fails, if any. It starts with `firstSeed`, which reproduced the smallest failure so far.
+ * several seeds and return a seed that fails, if any. It must try `firstSeed` first, because that seed made the smallest plan so far fail.
  */
 export async function shrinkPlan(options: {
   readonly plan: SwarmPlan;
@@ -100,7 +100,8 @@ function addSizes(plan: SwarmPlan, add: Add): void {
     const bounded = (count: number): number => Math.min(count, fewer);
     const { n, r, w } = quorum;
     const less = { n: bounded(n), r: bounded(r), w: bounded(w) };
-    // Fewer replicas tolerate fewer frail nodes (nodes that may lose durable data). Skip the size if the plan has too many of them.
+    // Fewer replicas tolerate fewer frail nodes (nodes that may lose durable data). Skip this cluster size if the plan has too many frail
+    // nodes for it.
     if (plan.frailNodes > frailNodesMax(less)) continue;
     add(`nodes ${fewer}`, { nodes: fewer, quorum: less });
   }

@@ -21,7 +21,7 @@ export interface Workload {
   /** The share of puts that have a TTL, which is at most `expiryMsMax`. */
   readonly expiryPerMillion: number;
   readonly expiryMsMax: number;
-  /** The share of writes that carry a causal context: the newest version of the key that their client has seen. */
+  /** The share of writes that carry a causal context, which is the newest version of the key that the writing client has seen. */
   readonly contextPerMillion: number;
   /** Maximum number of operations that a client runs without pausing. */
   readonly burstMax: number;
@@ -52,13 +52,13 @@ export interface SwarmPlan {
   readonly clockDriftPerMillionMax: number;
   readonly faults: FaultKinds;
   /**
-   * The time at which the upgrade completes. Until then, a node that starts runs either the current or an earlier release. Absent if all
-   * nodes always run the current release.
+   * The time at which the upgrade completes. Until then, each node may start with either the current release or an earlier one. Absent if
+   * all nodes always run the current release.
    */
   readonly upgradedAtMicros?: number | undefined;
   /**
-   * The number of frail nodes, whose disks may lose durable data. They are the first nodes of the cluster. With W or more of them, no
-   * guarantee holds.
+   * The number of frail nodes, whose disks may lose durable data. They come first in the cluster's node list. If W or more nodes are frail,
+   * no guarantee holds.
    */
   readonly frailNodes: number;
   /** The average interval between two faults of the same kind. */

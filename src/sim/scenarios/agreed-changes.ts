@@ -58,8 +58,8 @@ export const agreedChanges: Scenario = {
 function withAgreedChanges(plan: SwarmPlan): SwarmPlan {
   const sound = withMajorityReads(plan);
   const frailNodes = Math.min(plan.frailNodes, frailNodesMax(sound.quorum));
-  // Empty disks are safe, because such a node does not vote in Paxos. Disk rollbacks stay disabled, because a rolled-back node keeps voting
-  // until it connects to a peer that detects the rollback.
+  // Wiping a disk is safe, because a node with a wiped disk does not vote in Paxos. Disk rollbacks stay disabled, because a rolled-back
+  // node keeps voting until it connects to a peer that detects the rollback.
   const { emptyDisks, bitRot } = plan.faults;
   const faults = {
     ...sound.faults,
@@ -222,7 +222,7 @@ export class ListClient {
       // If some pages of the value are unavailable, the read is recorded as unanswered.
       if (list !== undefined) end({ dot: outcome.version.dot, list });
     }
-    // Once its tombstone is purged, a deleted key has no version to record.
+    // A deleted key has no version to record once its tombstone has been purged.
     else if (outcome.kind === 'missing') end(outcome.digest && { dot: outcome.digest.dot, list: [] });
   }
 

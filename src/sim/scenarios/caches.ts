@@ -39,8 +39,8 @@ const bytesMax = 6_000;
 const usedKeys = ['key-used-1', 'key-used-2', 'key-used-3'];
 const valueBytes = 200;
 /**
- * The number of keys written after the last fault, enough to fill the cache several times. They are written slowly, so that the cache has
- * time to renew (rewrite) the hot keys before it would evict them.
+ * The number of keys written after the last fault, enough to fill the cache several times. The writes are slow, so that the cache has time
+ * to rewrite the hot keys, which protects them from eviction.
  */
 const laterKeys = 90;
 const writePauseMicros = second;
@@ -116,7 +116,10 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** Isolates one node until the other nodes have evicted all the keys that it stores. Then reconnects it and reads those keys. */
+/**
+ * Isolates one node until the rest of the cluster has evicted every key that this node stores. Then reconnects the node and reads those
+ * keys.
+ */
 async function takeOneAway(world: World, cluster: SimCluster, history: History): Promise<void> {
   if (cluster.nodes.length === 1) return;
   const random = world.random.fork('away');

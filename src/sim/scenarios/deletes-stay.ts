@@ -1,7 +1,7 @@
 /**
  * Scenario: tombstones are purged, but deleted keys are never resurrected. Clients put, delete and let values expire while the tombstone GC
- * watermark (the "floor") advances every few hundred milliseconds. Nodes crash and networks fail. One node is isolated for a hundred of
- * these GC intervals. It rejoins with its current disk or, if the quorum tolerates a lost disk, with an old snapshot of its disk.
+ * watermark (the "floor") advances every `floorMs`. Nodes crash and networks fail. One node is isolated for 100 times `floorMs`. It
+ * rejoins with its current disk or, if the quorum tolerates a lost disk, with an old snapshot of its disk.
  *
  * At the end, all faults are healed and the watermark passes the last write. Then every key is read, and the disks are searched for traces
  * of deleted keys. Reads from earlier in the run are checked too, unless the quorum is sloppy.
@@ -200,7 +200,7 @@ class NodeAway {
   }
 
   /**
-   * Deletes `onceKeys`, which the disk snapshot contains, and waits until every other node has purged their tombstones. The snapshot is
+   * Deletes `onceKeys`, which the disk snapshot still contains, and waits until all other nodes have purged the tombstones. The snapshot is
    * restored only after that.
    */
   async #deleteAndForget(node: SimNode): Promise<void> {
@@ -236,7 +236,7 @@ async function tombstonesOf(
       const page = await api?.local.keys({ limit: clientLimits.keysPageMax });
       const entries = page?.entries ?? [];
       const tombstones = entries.filter(({ digest }) => digest.tombstone);
-      // A value that expired after the GC watermark reads as missing, but is legitimately still stored.
+      // If a value's expiry time is later than the GC watermark, the value reads as missing but is legitimately still stored.
       const held = new Set(entries.map(({ key }) => decoder.decode(key)));
       await store?.compactNow();
       // Skip the search if a segment may be corrupt, because compaction may be unable to rewrite it.

@@ -2,8 +2,8 @@
  * Scenario: no acknowledged write is lost. Clients write while nodes crash, the whole cluster loses power, and the network fails. Then all
  * faults are healed, the cluster becomes quiescent, and every guarantee is checked.
  *
- * Next, all nodes lose power once more, to check that the values that were read are durable. They then restart from the log alone, without
- * checkpoints, to check that the index matches the disk.
+ * Next, all nodes lose power once more, to check that every value read so far is durable. The nodes then restart from the log alone,
+ * without checkpoints, to check that the index matches the disk.
  *
  * Some plans weaken the guarantees, and the checks are relaxed accordingly. Unless the durability mode is `always`, a power loss may
  * destroy acknowledged writes. While replicas lose data, a read quorum may miss an acknowledged write. After anti-entropy, all guarantees
@@ -94,8 +94,7 @@ const rarePaths: readonly string[] = [
 ];
 
 /**
- * Maximum startup time of a node. It may have to wait two seconds, until its wall clock passes any timestamp that it issued before the
- * restart.
+ * Maximum startup time of a node. A restarted node may wait two seconds for its wall clock to pass every timestamp that it issued earlier.
  */
 const startWithinMicros = 5_000_000;
 /** Maximum time for all nodes to reconnect. A silent connection times out within six seconds, and is redialled within another second. */
@@ -103,8 +102,8 @@ const readyWithinMicros = 10_000_000;
 /** Maximum read latency in a healthy cluster: a few round trips and an fsync. */
 const servedWithinMicros = 200_000;
 /**
- * Writes that are further apart than this must get timestamps in real-time order. Correct clocks differ by less than half a second, but a
- * node's readings of its peers' clocks may be several seconds old.
+ * Two writes that are more than this far apart must get timestamps in real-time order. Correct clocks differ by less than half a second,
+ * but a node's readings of its peers' clocks may be several seconds old.
  */
 const timestampToleranceMicros = 3_000_000;
 /** Upper bound on how far a node's clock and timestamps are ahead of true time, in runs without large clock jumps. */
@@ -238,7 +237,7 @@ class DurableWrites {
     );
     injector.stop();
     watch.stop();
-    // A client with a short timeout may time out many times while a node is paused, and leaves a pending request on the node each time.
+    // While a node is paused, a client with a short timeout may time out repeatedly. Each timeout leaves a pending request on the node.
     const impatience = areImpatient ? { requestsOfClient: pauseMicrosMax / impatientMicrosMin } : {};
     const bounds = {
       clients: requestsAtOnceMax(workload) + 2 * this.#plan.mixedKeys,
@@ -278,9 +277,10 @@ class DurableWrites {
   }
 
   /**
-   * Checks that writes succeed after the clocks have been corrected, even if they were ahead before. If two members have issued or accepted
-   * a future timestamp, the whole cluster adopts that time. So at most one node may refuse writes. After crashes or a small clock jump,
-   * that node may be the only one that remembers the highest timestamp.
+   * Checks that writes succeed after the clocks have been corrected, even if the clocks were ahead before.
+   *
+   * After a jump of all clocks, one node may still refuse writes, because it may be the only node that remembers a future timestamp. Two
+   * nodes must not refuse: once two members have issued or accepted a future timestamp, the whole cluster adopts that time.
    */
   async #writeByRightClocks(): Promise<void> {
     const { nodes } = this.#cluster;
