@@ -2,9 +2,9 @@
  * The pid file. `node.pid` identifies the process that is using a data directory, so that the `ps`, `kill` and `down` commands can find it.
  *
  * The node writes the file before it opens its store and removes it after a clean stop; a crash leaves it behind. The system reuses pids,
- * so the file also holds the start time of the process, and its "realm": the boot id, pid namespace and host name. The file also identifies
- * its folder, so that it is ignored in a copy of the data directory. The file is not a lock: a separate directory lock keeps a second
- * process out (`ports/disk.ts`).
+ * so the file also holds the start time of the process, and its "realm": the boot id, pid namespace and host name. The file also records
+ * which folder it was written to, so a pid file in a copied data directory is ignored. The file is not a lock: a separate directory lock
+ * keeps a second process out (`ports/disk.ts`).
  *
  *   {"pid":4711,"startTime":"…","realm":"…","startMark":"","folder":"2049:131",
  *    "address":"127.0.0.1:9001","tls":{"ca":"/etc/ca.crt","name":"n1"},"startedAtMs":1700000000000}
@@ -136,8 +136,8 @@ async function readPidFile(dataDirectory: string, name: string): Promise<Running
 }
 
 /**
- * Whether the start time of the process equals `mark`, the time in its pid file. compat(0.1.0): that release wrote the time in its
- * terminal's locale.
+ * Whether the start time of the process equals `mark`, the time in its pid file. compat(0.1.0): that release formatted the time in the
+ * user's locale, so that format is accepted too.
  */
 async function hasStartMark(pid: number, mark: string): Promise<boolean> {
   return (await startMarkOf(pid)) === mark || (await startMarkOf(pid, {})) === mark;

@@ -68,7 +68,7 @@ export interface ServeOptions {
 export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> {
   readonly config: NodeConfig;
   readonly node: ClusterNode;
-  /** The nodes that the nodes file lists, if there is one. */
+  /** The nodes listed in the nodes file; undefined if this node has no nodes file. */
   readonly listed: readonly ClusterNode[] | undefined;
   /** The cluster record (membership and settings) that this node received when it joined; undefined for founding members. */
   readonly joined: ClusterRecord | undefined;
@@ -99,7 +99,9 @@ export interface FreeAddresses {
 }
 
 const standaloneId = 'n1';
-/** Separate from the data directories of `mini-dynamo up`, because its n1 belongs to a different cluster. */
+/**
+ * The default data root of a standalone node. It is separate from that of `mini-dynamo up`, whose node n1 belongs to a different cluster.
+ */
 const standaloneDataRoot = join(defaultDataRoot, 'standalone');
 
 /**
@@ -146,8 +148,8 @@ export async function serveSettings(options: ServeOptions, free: FreeAddresses):
 }
 
 /**
- * Returns the settings that the node received when it joined, after joining the cluster if necessary. Returns undefined for a founding
- * member, which is configured by the nodes file.
+ * Joins the cluster if necessary, and returns the settings that the node received when it joined. Returns undefined for a founding member,
+ * which is configured by the nodes file.
  */
 async function joinedNode(
   options: ServeOptions,

@@ -6,8 +6,8 @@
  *   const node = await startNode({ join: ['app-1:9001', 'app-2:9001', 'app-3:9001'], data: './data' });
  *   const db = node.client();
  *
- * The node runs `mini-dynamo serve` in a child process, so the node and the application do not block each other. The node exits with the
- * application, and is restarted if it exits earlier.
+ * The node runs `mini-dynamo serve` in a child process, so the node and the application do not block each other. The node exits when the
+ * application does. If the node exits first, it is restarted.
  *
  * All instances pass the same `join` list, which replaces the nodes file: its first address is n1, its second n2 and so on. These initial
  * members (founders) may start in any order, since all derive the same cluster configuration from the list. An instance that is not in the
@@ -61,14 +61,14 @@ export interface NodeOptions {
 export interface ApplicationNode extends AsyncDisposable {
   /** The node's base URL. Its `/ready` endpoint reports whether the node can serve reads and writes. */
   readonly url: string;
-  /** Creates a client that sends requests to this node, and fails over to the other nodes if it does not respond. */
+  /** Creates a client that sends requests to this node. If this node does not respond, the client fails over to the other nodes. */
   client(options?: ConnectOptions): Client;
   /** Finishes the requests in flight, closes the store and stops the node's process. */
   stop(): Promise<void>;
 }
 
 const nodesFileName = 'nodes.json';
-/** Maximum time to wait for a node left over from the application's previous run to exit. A node takes at most 15 s to stop. */
+/** How long to wait for the node of the application's previous run to exit. A node takes at most 15 s to stop. */
 const formerWaitMs = 17_000;
 const stopBoundMs = 17_000;
 

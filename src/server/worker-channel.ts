@@ -65,7 +65,7 @@ export function launchWorker(
   };
   child.on('exit', end);
   child.on('error', () => {
-    // A failed send also raises this event. Only a failed spawn, which leaves the child without a pid, is not followed by `exit`.
+    // A failed spawn leaves the child without a pid, and no `exit` event follows. Other errors, such as a failed send, can be ignored.
     if (child.pid === undefined) end(null, null);
   });
   return {

@@ -31,7 +31,10 @@ export interface WorkerFolders {
   readonly hasCopies: boolean;
 }
 
-/** Throws `CONFIG_INVALID` if this number of workers would ignore a former worker's data, or make some keys temporarily unreadable. */
+/**
+ * Throws `CONFIG_INVALID` if starting with this many workers would leave a former worker's data unused, or make some keys temporarily
+ * unreadable.
+ */
 export async function checkWorkerFolders(folders: WorkerFolders): Promise<void> {
   const { dataDirectory, workers, hasCopies } = folders;
   const names = await namesInFolder(dataDirectory);

@@ -193,8 +193,8 @@ export function describeEnd({ code, signal }: WorkerEnd): string {
 }
 
 /**
- * The delay before a worker is restarted. It starts very short, and doubles, up to a limit, with each consecutive run that lasted less than
- * `workerStableMs`.
+ * The delay before a worker is restarted. The delay is very short at first. It doubles, up to a limit, for each consecutive run of the
+ * worker that lasted less than `workerStableMs`.
  */
 export function restartPauseMs(failures: number): number {
   const { workerRestartMsMin, workerRestartMsMax } = programLimits;

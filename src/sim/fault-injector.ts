@@ -32,7 +32,7 @@ export const pauseMicrosMax = 3_000_000;
 const readErrorMicrosMax = 4_000_000;
 /** The maximum age of the snapshot to which a disk is rolled back. */
 const oldDiskMicrosMax = 6_000_000;
-/** A clock step fault puts a clock off by between `clockStepMsMin` (an hour) and `clockStepMsMax`. */
+/** A clock step fault makes a clock wrong by at least `clockStepMsMin` (an hour) and at most `clockStepMsMax`. */
 const clockStepMsMin = 3_600_000;
 export const clockStepMsMax = 3 * clockStepMsMin;
 const clockStepMicrosMax = 6_000_000;
@@ -106,8 +106,8 @@ export class FaultInjector {
     for (const [kind, act] of Object.entries(actions) as [FaultKind, (() => void) | undefined][]) {
       if (act !== undefined && faults[kind]) void this.#loop(kind, act);
     }
-    // Only fsyncs of the log falsely report success. If the state file were affected too, the node would refuse to start, and the run would
-    // test nothing.
+    // With `lyingSyncs`, an fsync reports success without persisting the data. Only the log is affected. If the state file were affected
+    // too, the node would refuse to start, and the run would test nothing.
     if (faults.lyingSyncs) for (const node of this.#frailNodes()) node.disk.lyingFolder = 'log/';
     void this.#restartLoop();
     void this.#upgradeLockedOut();
@@ -158,7 +158,7 @@ export class FaultInjector {
     }
   }
 
-  /** Restarts each node that is down after a random delay. */
+  /** Whenever a node is down, waits for a random delay and then restarts it. */
   async #restartLoop(): Promise<void> {
     const due = new Map<SimNode, number>();
     while (!this.#stopped) {
@@ -349,7 +349,7 @@ export class FaultInjector {
   }
 
   /**
-   * Makes the next few reads of a node's log fail, or all reads for a while. A segment that cannot be read at startup is lost. So
+   * Makes the next few reads of a node's log fail, or all reads for a while. A log segment that cannot be read at startup is lost. So
    * persistent failures affect only nodes that are allowed to lose data (frail nodes), or nodes that have finished starting.
    */
   async #failReads(): Promise<void> {

@@ -42,7 +42,7 @@ export function ordinaryCluster(
         checksum: crc32,
         partitions,
         durability: { mode: 'always' },
-        // Use small sizes, because with the defaults each start writes mebibytes of zeros to preallocate the log.
+        // Use small sizes. With the defaults, a node would write mebibytes of zeros at every startup to preallocate the log.
         segmentBytesMax: 2 ** 20,
         preallocatedBytes: 2 ** 16,
         valueBytesMax,

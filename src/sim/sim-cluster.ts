@@ -27,11 +27,11 @@ export interface ClusterOptions {
   /** An existing cluster's network, to connect the two clusters as regions. By default a new network is created. */
   readonly network?: SimNetwork;
   /**
-   * Simulates a rolling upgrade. The cluster is created at the compatibility level of the earlier release `from`. Until `atMicros`, a node
-   * that starts runs either that release or the current release, at random. Absent if all nodes run the current release.
+   * Simulates a rolling upgrade. The cluster is created at the compatibility level of the earlier release `from`. Until `atMicros`, each
+   * node picks either that release or the current release at random whenever it starts. Absent if all nodes run the current release.
    */
   readonly upgrade?: { readonly from: OtherRelease; readonly atMicros: number } | undefined;
-  /** Each node's initial wall clock offset, and its drift in microseconds per second. Positive values mean that the clock is ahead. */
+  /** Each node's initial wall clock offset, and its drift in microseconds per second. A positive offset or drift puts the clock ahead. */
   readonly clockOffsetMs?: (id: NodeId) => number;
   readonly clockDriftPerMillion?: (id: NodeId) => number;
 }
@@ -48,7 +48,7 @@ export class SimCluster {
   readonly network: SimNetwork;
   /** The machines of the current members. */
   nodes: readonly SimNode[] = [];
-  /** Error messages of nodes that failed to start without an injected crash. Each is a guarantee violation. */
+  /** The error messages of failed node starts, excluding starts interrupted by an injected crash. Each is a guarantee violation. */
   readonly failedStarts: string[] = [];
   /** The mapping from keys to their replicas. */
   placement: PlacementTable;
@@ -171,7 +171,7 @@ export class SimCluster {
     return [`the compatibility level did not rise: ${levels.join(', ')}`];
   }
 
-  /** Ends the mixed-version phase: restarts every node that runs an earlier release on the current release. */
+  /** Ends the mixed-version phase. Every node that still runs an earlier release is restarted with the current release. */
   #endUpgrade(): void {
     this.#isMixed = false;
     for (const node of this.nodes.filter(({ isEarlier, isRunning }) => isEarlier && isRunning)) {

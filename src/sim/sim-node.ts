@@ -199,7 +199,7 @@ export class SimNode {
       scope,
     });
     const earlier = this.#pickEarlier(random.fork('release'));
-    // An earlier release cannot start once the compatibility level on disk is higher than it supports.
+    // An earlier release cannot start if the disk is already at a compatibility level that the release does not support.
     const isEarlier = earlier !== undefined && earlier.level >= this.#levelOnDisk;
     const release = isEarlier ? earlier : presentProgramAt(latestLevel);
     const life: Life = { scope, clock, release, servingSinceMicros: undefined, isStopping: false };
@@ -225,7 +225,7 @@ export class SimNode {
     }
   }
 
-  /** The cluster's compatibility level as stored on this disk, which is the format version of the cluster file. */
+  /** The cluster's compatibility level as stored on this disk. The level is the `format` field of the cluster file. */
   get #levelOnDisk(): number {
     const head = new TextDecoder().decode(this.disk.readNow(clusterFilePath)?.subarray(0, 32));
     return Number(/^\{"format":(\d+),/.exec(head)?.[1] ?? firstLevel);

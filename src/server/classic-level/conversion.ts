@@ -1,10 +1,10 @@
 /**
- * compat(0.1.0): merges the data of a `classic-level` database into the log. That release offered this LevelDB database as an
- * alternative to the log.
+ * compat(0.1.0): merges the data of a `classic-level` (LevelDB) database into the log-structured store. Release 0.1.0 offered LevelDB as an
+ * alternative storage engine.
  *
  * If the `engine` setting was ever changed, the directory contains two independent stores. Each store has a stability floor (tombstone GC
  * watermark) per partition. A version that one store purged below its floor may survive in the other store, so each partition gets the
- * lower of the two floors. Each store also has the writes that the other missed, so the merged store counts as incomplete only if both
+ * lower of the two floors. Each store has the writes that the other missed. The merged store therefore counts as incomplete only if both
  * stores were incomplete, or if any data is corrupt.
  *
  * The database is deleted once everything is durable elsewhere. An interrupted conversion restarts from the first row, which is safe

@@ -22,7 +22,9 @@ const blockBytes = 32 * 1024;
 const pieceHeaderBytes = 7;
 const [wholeRecord, recordStart, recordEnd] = [1, 2, 4];
 
-/** Yields the records of a log. A final record that a crash truncated is not reported as corrupt, because it was never acknowledged. */
+/**
+ * Yields the records of a log. If a crash truncated the last record, no corruption is reported, because that record was never acknowledged.
+ */
 export async function* logRecords(file: DiskFile, onDamage: OnDamage): AsyncGenerator<Uint8Array> {
   const size = await file.size();
   const block = new Uint8Array(blockBytes);

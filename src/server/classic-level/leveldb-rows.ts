@@ -20,10 +20,7 @@ export interface Row {
 /** The file that names the current `MANIFEST` (the list of tables); a folder without this file holds no database. */
 export const currentFileName = 'CURRENT';
 
-/**
- * All rows of the database in a folder, in key order. Throws `LOG_CORRUPT` if the list of its files is
- * unreadable.
- */
+/** Yields all rows of the database in `folder`, in key order. Throws `LOG_CORRUPT` if the database's list of files is unreadable. */
 export async function* levelRows(disk: Disk, folder: string, onDamage: OnDamage): AsyncGenerator<Row> {
   const { tables, logs } = await listFiles(disk, folder);
   const inMemory: LevelEntry[] = [];
@@ -211,7 +208,7 @@ class TableList {
         change.varint();
       }
     }
-    // A table that only moves to another level is removed and added in one change.
+    // Apply additions last, because a table that moves to another level is both removed and added in the same change.
     for (const [number, smallest] of added) this.tables.set(number, smallest);
   }
 }

@@ -86,7 +86,7 @@ async function refuseForeignData(cluster: LocalCluster, nodes: readonly ClusterN
   const problems: string[] = [];
   for (const node of cluster.settings.nodes) {
     const { id, ...shared } = nodeConfigOf(cluster.settings, node.id);
-    // Check the node id in a folder only if that node is about to start.
+    // Check the node id stored in a data directory only for the nodes that are about to start.
     const config = asked.has(node) ? { ...shared, id } : shared;
     const problem = await foreignDataProblem(dataDirectoryOf(cluster, node), config);
     if (problem !== undefined) problems.push(problem);
@@ -142,8 +142,9 @@ export async function waitUntilConnected(
 }
 
 /**
- * Waits until the key groups configured in the nodes file are active, so that clients can use them immediately. They become active a few
- * seconds after a cluster first starts. The timeout is short, because they may stay inactive until all members are upgraded.
+ * Waits until the key groups in the nodes file are active, so that clients can use them immediately. A key group is a set of keys that are
+ * stored in one record and change atomically. Groups become active a few seconds after a cluster first starts. The timeout is short,
+ * because groups may stay inactive until all members are upgraded.
  */
 export async function waitUntilGrouped(
   { config: { groups = [], upgrade } }: ClusterSettings,

@@ -1,4 +1,4 @@
-/** Adds new nodes to the cluster that is running on this machine. Each gets the next free port. */
+/** Adds new nodes to the cluster that is running on this machine. A node that is not in the nodes file gets the next free port. */
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';

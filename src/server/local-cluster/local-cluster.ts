@@ -6,9 +6,9 @@
  *   <data-dir>/<id>/node.pid    identifies the node's process (`pid-file.ts`)
  *   <data-dir>/<id>/node.log    the output of that process (`node-log.ts`)
  *
- * A node with workers keeps their folders inside its data directory (`worker-folders.ts`), and one log for all workers. There is no other
- * state: to find out whether a node is running, commands query the operating system and the node. So the result is correct from any
- * terminal, and after a crash or reboot.
+ * The folders of a node's workers are inside its data directory (`worker-folders.ts`). The workers share one log. There is no other state:
+ * to find out whether a node is running, commands query the operating system and the node. So the result is correct from any terminal, and
+ * after a crash or reboot.
  */
 
 import { join, resolve } from 'node:path';
@@ -102,7 +102,7 @@ export function localNodeOf({ settings, file, dataRoot, options }: LocalCluster,
   );
 }
 
-/** The process to signal to stop a node: its only process, or the supervisor that started its workers. */
+/** The main process of a node: its only process, or the supervisor that started its workers. Signal this process to stop the node. */
 export function mainProcessOf(cluster: LocalCluster, node: ClusterNode): Promise<RunningProcess | undefined> {
   return runningProcess(
     dataDirectoryOf(cluster, node),
