@@ -14,14 +14,14 @@ export const networkLimits = {
    * copying, which is cheaper for them.
    */
   peerCopiedFrameBytesMax: 16 * kibibyte,
-  /** Size of the buffer that batches outgoing frames for a peer. It fits the frames of one busy event loop tick. */
+  /** Size of the buffer that batches outgoing frames for a peer. It is large enough for the frames of one busy event loop tick. */
   peerSlabBytes: 64 * kibibyte,
   /** Backoff between attempts to reach a peer. The maximum is short enough to find a restarted node soon. */
   reconnectDelayMsMin: 50,
   reconnectDelayMsMax: 2_000,
   /**
-   * Normally only one node of each pair dials. While they are disconnected, the other node also dials at this interval, to find out whether
-   * it has been removed from the cluster.
+   * Normally only one node of each pair dials. While the two are disconnected, the other node also dials at this interval, to find out
+   * whether it is still a member of the cluster.
    */
   knockEveryMs: 5_000,
   /** The reconnect backoff resets to its minimum once a connection has lasted this long. */

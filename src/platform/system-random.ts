@@ -13,7 +13,7 @@ export class SystemRandom implements Random {
   readonly #words = new Uint32Array(wordsPerDraw);
   #next = wordsPerDraw;
 
-  /** Avoids modulo bias by rejection sampling: discards words at or above the largest multiple of `bound`. */
+  /** Avoids modulo bias by rejection sampling: discards random 32-bit values at or above the largest multiple of `bound` that fits. */
   below(bound: number): number {
     checkBound(bound);
     const fairBelow = wordValues - (wordValues % bound);

@@ -7,9 +7,9 @@
  *
  *   lock-<pid>-<start time>-<boot id>-<pid namespace>-<host>
  *
- * If the holder has the same boot id, pid namespace and host, the kernel is asked whether it is still running. That is impossible across
- * containers and machines, so every holder also rewrites its file periodically as a heartbeat. Such a holder is presumed dead after
- * `lockStaleAfterMs` without a change. The file's content is only informational.
+ * A process with the same boot id, pid namespace and host as the holder asks the kernel whether the holder is still running. That is
+ * impossible across containers and machines, so every holder also rewrites its file periodically as a heartbeat. A holder in another
+ * container or on another machine is presumed dead after `lockStaleAfterMs` without a heartbeat. The file's content is only informational.
  */
 
 import { readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';

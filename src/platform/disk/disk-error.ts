@@ -7,7 +7,7 @@
 
 import { type ErrorCode, errorMessageOf, isError, StoreError } from '../../core/errors.ts';
 
-/** The operation that failed. It determines the error code, unless the system error has a more specific code. */
+/** The operation that failed. It determines the error code, unless the system error maps to a more specific one, such as `DISK_FULL`. */
 export type DiskOperation = 'read' | 'write' | 'sync';
 
 const codeOfOperation: Readonly<Record<DiskOperation, ErrorCode>> = {
@@ -41,7 +41,8 @@ const plainReasons: Readonly<Record<string, string>> = {
  */
 export function diskError(operation: DiskOperation, action: string, cause: unknown): StoreError {
   const errno = errnoOf(cause);
-  // If the folder could not be opened (for example, too many open files), no fsync was attempted, so this is not a failed fsync.
+  // An fsync of a folder must open the folder first. If that failed (for example, too many open files), no fsync was attempted, so do not
+  // report a failed fsync.
   const isUnopened = isError(cause) && 'syscall' in cause && cause.syscall === 'open';
   const code = codeFor(operation === 'sync' && isUnopened ? 'write' : operation, errno);
   return new StoreError(code, `cannot ${action}: ${reasonOf(errno, cause)}`, {

@@ -12,7 +12,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { networkLimits } from '../network-limits.ts';
 import { syncFolder } from './sync-folder.ts';
 
-/** Removes a file; a missing file is not an error. `isInUse` reports whether this process has an inode open. */
+/**
+ * Removes a file; a missing file is not an error. `isInUse` reports whether this process still has the file with a given inode number open.
+ */
 export async function removeGradually(fullPath: string, isInUse: (inode: number) => boolean): Promise<void> {
   // Linux only: the benefit was measured on Linux, and Windows does not remove an open file's name.
   const isGradual = process.platform === 'linux';

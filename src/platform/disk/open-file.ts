@@ -100,7 +100,7 @@ export class OpenFile implements DiskFile {
     const describe = (): string => `write at offset ${position} of ${this.#fullPath}`;
     const isShort = only !== undefined && only.length <= networkLimits.synchronousWriteBytesMax;
     if (!isShort) return this.#use('write', () => writeFully(this.#writeSome, chunks, position), describe);
-    // A small write into the page cache takes a few microseconds, which is less than handing it to another thread.
+    // A small write into the page cache takes a few microseconds. Handing it to another thread would take longer.
     if (this.#closing !== undefined) return Promise.reject(closedFileError('write', this.#fullPath));
     try {
       const taken = writeSync(this.#descriptor, only, 0, only.length, position);

@@ -1,6 +1,4 @@
-/**
- * Promise wrappers for the callback API of `node:fs`, which uses up to 40% less CPU than `FileHandle` when reads overlap.
- */
+/** Promise wrappers for the callback API of `node:fs`. With concurrent reads, that API uses up to 40% less CPU than `FileHandle`. */
 
 /** Promisifies a call whose callback receives a result. */
 export function promised<Result>(

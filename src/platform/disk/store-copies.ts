@@ -5,7 +5,7 @@
  *   <data directory>/copies-for-backup/<random name>/…
  *   <data directory>/last-backup      completion time of the last cluster-wide backup, ISO 8601
  *
- * A copy pins old log segments on disk, so it is deleted if it is not read for `networkLimits.copyIdleMs`.
+ * A copy keeps old log segments on disk, so it is deleted after `networkLimits.copyIdleMs` without a read.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -55,7 +55,7 @@ export class StoreCopies {
     }
   }
 
-  /** The time last passed to `noteBackup`, which persists across restarts; undefined if the file is missing or unreadable. */
+  /** The time most recently passed to `noteBackup`, even before a restart; undefined if the file is missing or unreadable. */
   async lastBackupWallMs(): Promise<number | undefined> {
     const text = await readFile(join(this.#dataDirectory, lastBackupName), 'utf8').catch(() => '');
     const wallMs = Date.parse(text.trim());

@@ -2,7 +2,7 @@
  * While this node has no cluster id, records the result of dialling each member's configured address.
  *
  * Two nodes without a cluster id may normally connect. But a node with an empty disk may belong to an existing cluster whose id it has not
- * adopted yet. If it admitted a node of another cluster in the meantime, it would bring foreign data into its own cluster. So it checks
+ * adopted yet. Admitting a node of another cluster in the meantime would bring foreign data into the existing cluster. So this node checks
  * inbound connections against the results of its outbound connections, which go to configured addresses.
  */
 

@@ -18,8 +18,8 @@ import { lengthBytes, pieceFlag } from './frame-format.ts';
 /** Initial buffer size for a frame that spans several chunks. */
 const firstBufferBytes = 64 * 1024;
 /**
- * A large frame's buffer grows to this multiple of the bytes received so far. A factor of 2 would copy and allocate much more, enough for a
- * 4 MiB value to delay all other frames by about 12 ms.
+ * A large frame's buffer grows to this multiple of the bytes received so far. A factor of 2 would cause much more copying and allocation: a
+ * 4 MiB value would then delay all other frames by about 12 ms.
  */
 const growthFactor = 8;
 /** Maximum length of a piece. The first piece of a frame also holds the frame's length. */

@@ -120,7 +120,10 @@ export interface HandshakeRefusal {
   readonly message: string;
   /** The conflicting incarnation of the refused node, as known to the refusing node. Set with `ROLLED_BACK` and `ID_IN_USE`. */
   readonly known?: NodeLife;
-  /** The version of the refusing node's cluster record. Set with `UNKNOWN_NODE` if both nodes belong to the same cluster. */
+  /**
+   * The version of the refusing node's cluster record. Set with `UNKNOWN_NODE` if the refused node belongs to the same cluster. For a node
+   * of a removed region, it is the version that removed the region.
+   */
   readonly recordVersion?: number;
   /** The refusing node's cluster id, if it has one. A node without a cluster id may adopt it. */
   readonly offer?: ClusterOffer;

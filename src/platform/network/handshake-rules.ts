@@ -1,9 +1,10 @@
 /**
  * Decides from two nodes' hello messages whether they may connect.
  *
- * Nodes with different clusters or placement tables would store each other's keys in the wrong places. A node running on an older copy of
- * its disk would serve reads without knowing that it has lost writes. Both ends run these checks, so a refusal is logged on both. The
- * cluster id is compared before membership and incarnations, so a node of another cluster cannot change this node's state.
+ * Nodes that belong to different clusters, or have different placement tables, would store each other's keys in the wrong places. A node
+ * running on an older copy of its disk would serve reads without knowing that it has lost writes. Both ends run these checks, so a refusal
+ * is logged on both. The cluster id is compared before membership and incarnations, so a node of another cluster cannot change this node's
+ * state.
  *
  * The "cluster record" is the cluster's configuration, agreed by consensus. An incarnation ("life") is one run of a node's process.
  */
@@ -20,7 +21,7 @@ export interface HandshakeContext {
   /** The protocol versions that this node currently supports; `spokenVersions` by default. */
   readonly speaks?: () => SpokenVersions;
   readonly own: Omit<Hello, 'clusterId'>;
-  /** The cluster id of this node, which it may adopt during the handshake. */
+  /** This node's cluster id. A node without one may adopt one during the handshake. */
   readonly cluster?: Pick<ClusterAdmission, 'id' | 'hasMet'> | undefined;
   /**
    * Called before a hello is validated, provided that its sender has a cluster id, has the right cluster name, and passes `judgeChannel`.
@@ -77,7 +78,7 @@ export function judgeHello(hello: Hello, context: HandshakeContext): HandshakeRe
   return { ...refused, offer: { clusterId: cluster.id, disk: own.log.generation, hasMet } };
 }
 
-/** Refuses a node that uses the id of a known peer (a member, or a node of another region), but belongs to a different cluster. */
+/** Refuses a node that belongs to the wrong cluster but uses the node id of a known peer (a member, or a node of another region). */
 export function judgeClusterId(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
   const { own } = context;
   const isMember = context.isMember(hello.id);
@@ -130,8 +131,8 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
   const terms = isMember ? undefined : context.strangerTerms?.(hello.fingerprint);
   if (!isMember && terms?.region === undefined) {
     const message = `${own.id} does not know node ${hello.id}: ${hello.id} is not in the node list, or has left the cluster`;
-    // Send the record version only to a node of this cluster or of a removed region. Any other node would wrongly conclude that it has been
-    // removed from its own cluster.
+    // Send the version of the cluster record only to a node of this cluster or of a removed region. Any other node would wrongly conclude
+    // that it has been removed from its own cluster.
     const isOfCluster = hello.epoch === own.epoch && hello.fingerprint === own.fingerprint;
     const recordVersion = isOfCluster ? context.recordVersion() : terms?.since;
     return { ...refusal('UNKNOWN_NODE', message), ...(recordVersion === undefined ? {} : { recordVersion }) };
@@ -153,7 +154,7 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
   if (otherCluster !== undefined) {
     if (hello.fingerprint !== otherCluster) {
       const message =
-        `${hello.id} is in a different cluster than ${own.id} has on record for ${hello.id}'s region. If that region's cluster was re-created, remove the ` +
+        `${hello.id}'s cluster is not the one that ${own.id} has recorded for ${hello.id}'s region. If that region's cluster was re-created, remove the ` +
         'region and add it again';
       return refusal('WRONG_CLUSTER', message);
     }
@@ -164,14 +165,14 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
         `(fingerprint ${hex(hello.fingerprint)}). The node list, weights, zones, vnodes and n must be the same on all nodes`,
     );
   }
-  // A mismatch is allowed if either end takes its siblings setting from the cluster record, because the outdated end will learn the setting
+  // A mismatch is allowed if either end takes its siblings setting from the cluster record. The outdated end will then learn the setting
   // from the other.
   const isAgreed = hello.siblings === agreedSiblings || own.siblings === agreedSiblings;
   if (hello.siblings !== own.siblings && !isAgreed) {
     return refusal(
       'SETTINGS_DIFFER',
       `${own.id} keeps siblings for ${siblingKeysText(own)}, but ${hello.id} for ${siblingKeysText(hello)}. Set the same "siblings" in ` +
-        'both nodes files, or cluster-wide with "mini-dynamo settings"',
+        'the nodes file of each node, or cluster-wide with "mini-dynamo settings"',
     );
   }
   const refusedLife = context.judgeLife(introductionOf(hello));

@@ -84,7 +84,7 @@ export class Handshake {
     else if (this.#isDialler) this.#introduce();
   }
 
-  /** Reads received bytes. Returns undefined until the outcome is known, which ends the handshake. */
+  /** Processes received bytes. Returns undefined until the handshake pauses or its outcome is known. */
   push(chunk: Uint8Array): HandshakeOutcome | Remembering | undefined {
     this.#reader.push(chunk);
     return this.#isRemembering ? undefined : this.#readOn();

@@ -5,9 +5,9 @@
  * copying. Very large frames are sent in fragments ("pieces", see `frame-format.ts`), one per `flush`, so that other frames can be
  * interleaved. Otherwise a value of several MiB would delay heartbeats and small requests.
  *
- * The slab is reused only after the socket has passed all its bytes to the kernel (`writableLength` is 0). With TLS this happens after
- * `write` returns, but nearly always by the next tick, so the check is repeated for the first frame of each tick. One slab is therefore
- * enough while the peer keeps up. If the peer falls behind, a new slab is allocated whenever the current one fills.
+ * The slab is reused only after the socket has passed all its bytes to the kernel (`writableLength` is 0). With TLS, the socket does so
+ * only after `write` returns, but nearly always by the next tick. The check is therefore repeated for the first frame of each tick. One
+ * slab is enough while the peer keeps up. If the peer falls behind, a new slab is allocated whenever the current one fills.
  */
 
 import type { Writable } from 'node:stream';
@@ -35,8 +35,8 @@ export class OutboundQueue {
   #end = 0;
   #queuedBytes = 0;
   /**
-   * Large frames to be sent in pieces. `#longSent` is the number of bytes of the first frame already sent. `#longBytes` is the total of
-   * unsent bytes.
+   * Very large frames, which are sent in pieces. `#longSent` is how many bytes of the first frame have been sent. `#longBytes` is the total
+   * of unsent bytes.
    */
   readonly #long: { readonly head: Uint8Array; readonly tail: Uint8Array }[] = [];
   #longSent = 0;
@@ -80,14 +80,14 @@ export class OutboundQueue {
     return true;
   }
 
-  /** Whether pieces of large frames remain, so that another `flush` is needed. */
+  /** Whether pieces of very large frames remain, so that another `flush` is needed. */
   get hasMore(): boolean {
     return this.#long.length > 0;
   }
 
   /**
-   * Writes all queued frames and one piece of a large frame. Does nothing while the socket applies backpressure: frames then accumulate in
-   * slabs until the `drain` event triggers another flush.
+   * Writes all queued frames and one piece of a very large frame. Does nothing while the socket applies backpressure: frames then
+   * accumulate in slabs until the `drain` event triggers another flush.
    */
   flush(): void {
     if (this.#socket.writableNeedDrain) return;
@@ -119,7 +119,7 @@ export class OutboundQueue {
     this.#reuseSlab();
   }
 
-  /** Queues the next piece of the oldest large frame, behind the frames that are already queued. */
+  /** Queues the next piece of the oldest very large frame, behind the frames that are already queued. */
   #takePiece(): void {
     const first = this.#long[0];
     if (first === undefined) return;

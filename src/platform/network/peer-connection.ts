@@ -73,7 +73,7 @@ export class PeerConnection {
       });
     });
     socket.on('data', (chunk: Uint8Array) => this.receive(chunk));
-    // Between the pieces of a large frame, yield to other peers and requests.
+    // A large frame is written in chunks. Yield to other peers and requests between chunks.
     socket.on('drain', () => (this.#queue.hasMore ? this.#flushNextTurn() : this.flush()));
     socket.on('end', () => {
       this.#lose('the peer closed the connection');

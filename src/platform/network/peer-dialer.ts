@@ -21,7 +21,7 @@ export interface PeerDialerOptions {
   readonly random: Random;
   readonly handshakeTimeoutMs: number;
   readonly context: Omit<HandshakeContext, 'judgeChannel'>;
-  /** Called at the end of each handshake; returns the connection if it is open. */
+  /** Called at the end of each handshake. Returns the new connection, or undefined if none was opened. */
   readonly onEnd: (end: HandshakeEnd, socket: Socket) => PeerConnection | undefined;
 }
 

@@ -19,8 +19,8 @@ import { describeSocketError } from './socket-error.ts';
 
 export interface PortProtocol {
   /**
-   * Whether a connection that starts with these bytes uses this protocol; undefined if more bytes are needed to decide. At most
-   * `limits.firstBytesMax` bytes are awaited. The first protocol that returns true gets the connection.
+   * Whether a connection that starts with these bytes uses this protocol; undefined if more bytes are needed to decide. The port waits for
+   * at most `limits.firstBytesMax` bytes. The first protocol that returns true gets the connection.
    */
   readonly claims: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
   /**

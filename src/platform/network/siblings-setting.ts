@@ -9,8 +9,8 @@ import { crc32 } from '../../core/crc32.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 
 /**
- * Maximum size of the string. A hello message must fit one such string plus the longest node and cluster names, and a refusal message must
- * fit two such strings.
+ * Maximum size of the string. A hello message must have room for one such string plus the longest node and cluster names. A refusal message
+ * must have room for two such strings.
  */
 const textBytesMax = 150;
 const shownBytesMax = 120;

@@ -2,8 +2,8 @@
  * The real transport: persistent TCP connections, one per pair of nodes.
  *
  * The node with the smaller id dials, so each pair has a single connection. A peer reconnects only after it has abandoned its old
- * connection or restarted, so a new connection replaces the old one. Connections from earlier incarnations of a peer are refused. Frames
- * queued within one event loop tick are sent at the end of the tick, in one write per peer.
+ * connection or restarted, so a new connection replaces the old one. Each start of a peer is a new incarnation, and connections from
+ * earlier incarnations are refused. Frames queued within one event loop tick are sent at the end of the tick, in one write per peer.
  */
 
 import type { Socket } from 'node:net';
@@ -172,8 +172,8 @@ export class TcpTransport implements Transport {
       this.#dialers.delete(id);
       if (now === undefined) this.disconnect(id, 'it is no longer a member');
     }
-    // Disconnect nodes that were admitted without being listed in the cluster record. If it lists them now, they reconnect as regular
-    // peers.
+    // Disconnect nodes that were admitted without being listed in the cluster record. Any that the new record lists will reconnect as
+    // regular peers.
     for (const id of this.#connections.keys())
       if (!before.has(id)) this.disconnect(id, 'the cluster membership has changed');
     const { oldest } = this.#speaks;
@@ -184,7 +184,7 @@ export class TcpTransport implements Transport {
     if (this.#handler !== undefined) for (const peer of this.#peers.values()) this.#dial(peer);
   }
 
-  /** Starts dialling a peer, unless the peer is the one that dials or it already has a dialler. */
+  /** Starts dialling a peer. Does nothing if the peer should dial this node, or if a dialler for the peer already exists. */
   #dial(peer: PeerAddress): void {
     if (!dials(this.#options.self.id, peer.id) || this.#dialers.has(peer.id)) return;
     const dialer = this.#dialerOf(peer);
@@ -194,8 +194,7 @@ export class TcpTransport implements Transport {
 
   /**
    * Periodically probes ("knocks at") each disconnected peer that should be dialling this node. The peer always refuses such a connection,
-   * but the refusal shows whether this node is still a member. A removed node has no other way to find out, since the members stop dialling
-   * it.
+   * but the refusal shows whether this node is still a member. Members stop dialling a removed node, so it has no other way to find out.
    */
   #knockLater(): void {
     const { clock, knockEveryMs = networkLimits.knockEveryMs } = this.#options;

@@ -1,5 +1,5 @@
 /**
- * Builds the chain of trust from a certificate to a root, a self-signed certificate authority (CA).
+ * Builds the chain of trust from a certificate to a root certificate authority (CA), whose certificate is self-signed.
  *
  * A TLS peer trusts a certificate as long as it has at least one chain in which every certificate is valid. During a CA rotation there are
  * several chains, and the one that expires last is used.

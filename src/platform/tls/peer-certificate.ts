@@ -41,8 +41,8 @@ export interface NamedNode {
 }
 
 /**
- * Returns a function that lists the names a node's certificate may use: the node's id, its machine's id, and its host. A host that several
- * machines share is excluded. Sharing a host with a `former` member does not exclude it for a current member.
+ * Returns a function that lists the names a node's certificate may use: the node's id, its machine's id, and its host name. A host name
+ * that several machines share is left out. A current member may still use a host name that it shares only with `former` members.
  */
 export function certificateNames(
   members: readonly NamedNode[],
@@ -84,7 +84,7 @@ export function namesOf(certificate: X509Certificate): string {
 
 /**
  * Returns all problems with a node's files; empty if remote ends will accept them. A certificate used between nodes must contain one of the
- * node's `names`. `names` is undefined for the certificate presented to clients, which may know the node by any name.
+ * node's `names`. `names` is undefined for the certificate presented to clients, since they may know the node by any name.
  */
 export function credentialProblems(
   texts: CredentialTexts,

@@ -1,11 +1,11 @@
 /**
- * A consumer group of a stream: its last delivered id, and its pending entries, which were delivered to a consumer but not yet
- * acknowledged.
+ * A consumer group of a stream: its last delivered id and its pending entries (delivered but not yet acknowledged). The pending entries are
+ * stored in a B+tree:
  *
  *   pending   key: group number, 0, id; value: consumer number, delivery time, delivery count
  *             key: group number, consumer number, id; no value (a per-consumer index of the same entries)
  *
- * Pending entry counts, in total and per consumer, are not stored. They are computed from key positions in the tree.
+ * The numbers of pending entries, in total and per consumer, are not stored. They are computed from key positions in the tree.
  */
 
 import type { EditedTree, TreeRange } from '../collections/edited-tree.ts';
@@ -186,7 +186,7 @@ export class ConsumerGroup {
     });
   }
 
-  /** Prefetches several pending entries in one batch, so that their pages are fetched together. */
+  /** Prefetches the B+tree pages of several pending entries in one batch. */
   preparePending(ids: readonly StreamId[]): void {
     this.#pending.prepare(ids.map((id) => this.#pendingKey(everybody, id)));
   }

@@ -1,6 +1,7 @@
 /**
- * Computes a consumer group's `entries-read` and `lag`. As in Redis, they are known only if `XDEL` has not deleted any entry that the group
- * has yet to read, or if the group's last delivered id is at either end of the stream.
+ * Computes a consumer group's `entries-read` and `lag`. As in Redis, they are known in only two cases:
+ * - `XDEL` has not deleted any entry that the group has yet to read.
+ * - The group's last delivered id is at either end of the stream.
  */
 
 import type { ConsumerGroup } from './consumer-group.ts';

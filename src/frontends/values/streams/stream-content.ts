@@ -59,8 +59,8 @@ export function streamOfContent({ entries, groups, ...marks }: StreamContent): S
 }
 
 /**
- * Appends the entries of `part`, one chunk of a stream. If the chunk's stream metadata is newer, also copies the metadata and the consumer
- * groups, because some sources send them only in the last chunk.
+ * Appends the entries of `part`, one chunk of a stream. If the chunk has newer metadata than `stream`, also copies that metadata and the
+ * consumer groups, because some sources send them only in the last chunk.
  */
 export function joinStream(stream: Stream, part: Stream): void {
   stream.join(part);

@@ -26,7 +26,7 @@ export interface StreamEntry {
   readonly fields: readonly BinaryText[];
 }
 
-/** The stream's metadata. Deleting entries does not roll it back. An id of 0 means none. */
+/** The stream's metadata. Deleting entries never decreases these values. An id of 0 means none. */
 export interface StreamMarks {
   /** The last id assigned. New entries must have greater ids. */
   readonly lastId: StreamId;
@@ -102,7 +102,7 @@ export class Stream implements AnyCollection {
     return this.#entries.length;
   }
 
-  /** The number of pages that the entries take, not counting the root. */
+  /** The number of B+tree pages that the entries occupy, not counting the root. */
   get pages(): number {
     return this.#entries.tree.pages;
   }
@@ -142,7 +142,10 @@ export class Stream implements AnyCollection {
     this.mark({ lastId: id, entriesAdded: this.marks.entriesAdded + 1 });
   }
 
-  /** Returns the entries with these ids in order. Stops before their total size exceeds `bytesMax`, but always returns at least one. */
+  /**
+   * Returns the entries with these ids, in the same order. Stops before their total size exceeds `bytesMax`, but always returns at least
+   * one.
+   */
   getEach(ids: readonly StreamId[], bytesMax: number): (StreamEntry | undefined)[] {
     const values = this.#entries.getEach(ids.map(keyOfId), bytesMax);
     return values.map((value, index) => {
@@ -174,7 +177,7 @@ export class Stream implements AnyCollection {
     this.#entries.removeRange({ start: 0, end: count });
   }
 
-  /** The position range of the entries from id `first` to id `last`, inclusive. */
+  /** The range of positions (indexes) of the entries from id `first` to id `last`, inclusive. */
   between(first: StreamId, last: StreamId = greatestId): TreeRange {
     const behind = idAfter(last);
     return this.#entries.between(keyOfId(first), behind === undefined ? undefined : keyOfId(behind));
@@ -218,7 +221,7 @@ export class Stream implements AnyCollection {
       const part = this.slice({ start: to - size, end: to }, { bytesMax: walkBytes });
       if (part.length === size) yield* part.reverse();
       else {
-        // The byte limit cut off the end of the range, which a backward iteration needs first. Read only the last entry.
+        // The byte limit cut off the end of the range, but a backward iteration needs the end first. Read only the last entry.
         size = 1;
         yield* this.slice({ start: to - 1, end: to });
       }
