@@ -31,9 +31,9 @@ export type Login =
   | { readonly kind: 'busy' };
 
 const wrong: Login = { kind: 'wrong' };
-/** Default number of concurrent checks. It leaves one core for the event loop, and two of the four threads in Node's pool for disk I/O. */
+/** Default number of concurrent checks. It leaves one core free for the event loop, and two of libuv's four threads free for disk I/O. */
 const usualChecksAtOnce = availableParallelism() > 2 ? 2 : 1;
-/** Matches a trailing line break. A secret read from a file often ends with one, but it is never part of a name or secret. */
+/** Matches a trailing line break, which is stripped from names and secrets. A secret read from a file often ends with one. */
 const lineEnd = /\r?\n$/;
 /** A dummy hash that is checked if the user is unknown, so that response times do not reveal which names exist. */
 const decoy = parsePasswordHash(`$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`);
@@ -42,7 +42,7 @@ export class PasswordCheck {
   readonly #failures: FailureCount;
   /** The HMAC key for the cached digests. Only this process knows it, so the timing of a digest comparison reveals nothing. */
   readonly #key = randomBytes(32);
-  /** Cached results of password checks, oldest first. Each is a digest of the name, the stored hash and the password. */
+  /** Caches of correct and of wrong logins, oldest first. Each entry is a digest of the name, the stored hash and the password. */
   readonly #right = new Set<string>();
   readonly #wrong = new Set<string>();
   /** Running and queued checks, by address and digest. Concurrent logins with the same credentials from one address share a check. */

@@ -14,7 +14,7 @@ import { promisify } from 'node:util';
 export interface PasswordHash {
   /** The encoded hash, as stored in the users file. */
   readonly text: string;
-  /** The scrypt parameters: the base-2 logarithm of the cost N, the block size, and the parallelism. */
+  /** The scrypt parameters: `ln` is the base-2 logarithm of the cost N, `r` the block size, and `p` the parallelism. */
   readonly cost: { readonly ln: number; readonly r: number; readonly p: number };
   readonly salt: Buffer;
   readonly hash: Buffer;

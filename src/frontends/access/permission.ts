@@ -2,12 +2,12 @@
  * The permissions that requests need when authentication is enabled. Each HTTP route (`http/route.ts`) and each Redis command
  * (`redis/define-command.ts`) declares the permission that it needs.
  *
- * A request that accesses no key can still use the node's CPU, reveal information or affect other clients. Its permission is chosen
- * according to those effects.
+ * A request that accesses no key may still need a permission, because it can use the node's CPU, reveal information or affect other
+ * clients.
  */
 
 export type Permission =
-  /** Allowed for every client, because the request either authenticates or reveals nothing about the store. */
+  /** Allowed for every client, because the request is a login or reveals nothing about the store. */
   | 'none'
   /** Allowed for every user. The reply includes only keys that the user may read. */
   | 'user'

@@ -14,7 +14,7 @@ export interface UserEntry {
   readonly password?: PasswordHash | undefined;
   /** The hash of the user's generated token; see `tokenHashOf`. */
   readonly token?: string | undefined;
-  /** The key prefixes that the user may read and write, respectively. The empty prefix matches all keys. */
+  /** `read` lists the key prefixes that the user may read, and `write` those that the user may write. The empty prefix matches all keys. */
   readonly read: readonly string[];
   readonly write: readonly string[];
   /** Prefixes of the channels to which the user may publish and subscribe; none by default. */
@@ -24,7 +24,7 @@ export interface UserEntry {
   readonly isAdmin: boolean;
 }
 
-/** Unauthenticated clients act as this user if it has no password, as in Redis. */
+/** The name of the default user. If this user has no password or token, unauthenticated clients act as this user, as in Redis. */
 export const defaultUser = 'default';
 
 export class User {

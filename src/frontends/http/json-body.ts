@@ -10,13 +10,13 @@ import { TimeSlices } from '../time-slices.ts';
 
 export const jsonLimits = {
   /**
-   * Maximum number of values and field names in a body. A batch of 1,000 updates with every field set has 21,000. The limit also bounds the
-   * number of schema errors, since each value can cause one.
+   * Maximum number of values and field names in a body. A batch of 1,000 updates that each use all fields contains 21,000 of them. The
+   * limit also bounds the number of schema errors, since each value can cause one.
    */
   valuesMax: 2 ** 15,
   /**
-   * Maximum number of values in a body of Redis commands. It fits a pipeline of 250,000 `SET`s, which takes a few hundred milliseconds to
-   * parse.
+   * Maximum number of values in a body of Redis commands. This is enough for a pipeline of 250,000 `SET`s, which takes a few hundred
+   * milliseconds to parse.
    */
   commandValuesMax: 2 ** 20,
   /** The maximum nesting depth, far more than any route needs. */
@@ -30,7 +30,7 @@ export interface JsonSurvey {
   readonly inexact: readonly number[];
 }
 
-/** Scans a JSON body without parsing it. Throws `LIMIT_EXCEEDED` as soon as it finds too many values or too deep a nesting. */
+/** Scans a JSON body without parsing it. Throws `LIMIT_EXCEEDED` as soon as the number of values or the nesting depth exceeds its limit. */
 export async function surveyJson(bytes: Uint8Array, valuesMax: number): Promise<JsonSurvey> {
   const scanner = new JsonScanner(bytes);
   const slices = new TimeSlices();
@@ -116,7 +116,7 @@ class JsonScanner implements JsonSurvey {
       else if (!isDigit(byte) && byte !== minus && byte !== plus && byte !== dot) break;
     }
     const mayChange = hasExponent || end - start > exactDigits;
-    // Bound the list's size for malformed input. Valid JSON never has more numbers than values.
+    // Bound the list's size for malformed input. In valid JSON, the count of numbers never exceeds `values`.
     const hasRoom = this.inexact.length < 2 * this.values;
     if (mayChange && hasRoom && isInexact(bytes.toString('latin1', start, end)))
       this.inexact.push(start, end);
@@ -131,7 +131,7 @@ function isDigit(byte: number | undefined): boolean {
 /** Whether `text` is a JSON number that would be rounded as a double, or an integer outside the safe range. */
 function isInexact(text: string): boolean {
   if (!/^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/.test(text)) return false;
-  // No double prints as this many characters.
+  // The text of a double is never this long.
   if (text.length > 400) return true;
   const number = Number(text);
   if (/^-?\d+$/.test(text)) return !Number.isSafeInteger(number);

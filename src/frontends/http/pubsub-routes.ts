@@ -4,7 +4,7 @@
  *   POST /messages?channel=news                       publishes the body; returns {"delivered":2}
  *   GET  /messages?channel=news&pattern=chat/*        server-sent events, each with the JSON of one message
  *
- * Once its subscriptions are active, an event stream starts with an SSE comment line.
+ * An event stream starts with an SSE comment line, which is sent once the subscriptions are active.
  */
 
 import { badRequest, StoreError } from '../../core/errors.ts';
@@ -121,7 +121,7 @@ export class MessageStreams {
     message: ChannelMessage,
     pattern: Uint8Array | undefined,
   ): Uint8Array {
-    // A message is delivered to all subscribers of one pattern before the next pattern, so only the current pattern's events are cached.
+    // All subscribers of one pattern receive the message before those of the next, so cache only the current pattern's events.
     const events = this.#events.get(message)?.filter((event) => event.pattern === pattern) ?? [];
     const known = events.find((event) => event.form === form);
     const bytes = known?.bytes ?? form(message, pattern);

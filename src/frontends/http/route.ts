@@ -1,8 +1,8 @@
 /**
  * One route outside `/kv`: its method and path, its required permission, its body schema, and its handler.
  *
- * `operator-routes.ts` lists all of them. Handlers return data and throw `StoreError`, so that limits, headers and the error format are the
- * same everywhere.
+ * `operator-routes.ts` lists all routes. A handler returns data or throws `StoreError` instead of writing the reply, so that limits,
+ * headers and the error format are the same everywhere.
  */
 
 import type { OutgoingHttpHeader } from 'node:http';
@@ -35,7 +35,10 @@ export interface Answer {
 type Answered = Answer | undefined;
 type Handler<Body> = (request: RouteRequest<Body>) => Answered | Promise<Answered>;
 
-/** The permissions that a route can require. None is per key: a route that accesses keys must check each key in its handler. */
+/**
+ * The permissions that a route can require. They do not cover individual keys, so a route that accesses keys must check each key in its
+ * handler.
+ */
 export type RoutePermission = Extract<Permission, 'none' | 'user' | 'monitor' | 'admin'>;
 
 export interface Route {
@@ -48,9 +51,11 @@ export interface Route {
   /** The maximum body size in bytes; undefined for the default, which is meant for bodies that carry no stored values. */
   readonly bodyBytesMax: number | undefined;
   /**
-   * Whether the body contains Redis commands. Such a body has a higher limit on JSON values, and numbers that would lose precision reach
-   * the handler as strings. The handler validates the commands itself, because a schema would allocate an error for every invalid argument.
-   * The schema in `body` is then only documentation.
+   * Whether the body contains Redis commands. Such a body may contain more JSON values than other bodies. Numbers that would lose precision
+   * are passed to the handler as strings.
+   *
+   * The handler validates the commands itself, because a schema would allocate an error for every invalid argument. The schema in `body` is
+   * then only documentation.
    */
   readonly hasCommands?: true;
   readonly handle: Handler<unknown>;

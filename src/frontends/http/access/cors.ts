@@ -1,8 +1,8 @@
 /**
  * CORS for the origins listed under `allowedOrigins` in nodes.json (https://fetch.spec.whatwg.org/#http-cors-protocol).
  *
- * Replies never include `Access-Control-Allow-Credentials`. A cross-origin page must therefore send its own token, and cannot use its
- * visitor's credentials.
+ * Replies never include `Access-Control-Allow-Credentials`. A cross-origin page must therefore send its own token, and cannot use
+ * credentials that the browser has cached.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';

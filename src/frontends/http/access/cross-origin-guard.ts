@@ -2,8 +2,8 @@
  * Refuses cross-origin requests. A browser lets any page send requests to any node that the browser can reach, including a node on the
  * user's own machine.
  *
- * Browsers report whether a request is cross-origin in `Sec-Fetch-Site`, which proxies forward. They omit that header for plain `http` URLs
- * other than loopback. In that case `Origin` must match the `Host` header.
+ * The `Sec-Fetch-Site` header says whether a request is cross-origin, and proxies forward it. Browsers omit that header for plain `http`
+ * URLs other than loopback. In that case `Origin` must match the `Host` header.
  *
  * Neither check stops DNS rebinding, in which an attacker points a host name at 127.0.0.1 so that the page and the node share an origin. A
  * node that listens only on loopback therefore also refuses browser requests for unknown host names.
@@ -25,10 +25,10 @@ export function foreignPageFault(
 ): ErrorReply | undefined {
   const { host = '', origin, 'sec-fetch-site': site } = headers;
   if (site !== undefined) {
-    // `none` means that the user typed the URL. It is also sent for prefetches, which any page can trigger: see `mayBeForged`.
+    // `none` means that the user typed the URL. Browsers also send `none` for prefetches, which any page can trigger: see `mayBeForged`.
     if (site === 'same-origin' || site === 'none') return undefined;
     return refused(
-      'cross-origin request refused: to allow it, add its origin to "allowedOrigins" in nodes.json',
+      `cross-origin request refused: to allow it, add the page's origin to "allowedOrigins" in nodes.json`,
     );
   }
   if (origin !== undefined && !isOriginOf(origin, host)) {
@@ -46,7 +46,8 @@ export function foreignPageFault(
 
 /**
  * Whether a browser may have sent this request. The test relies on two facts that a page cannot change: every browser sends
- * `Accept-Language`, and no page can add a `Sec-` header. Node's `fetch` sends `Sec-Fetch-Mode` without `Sec-Fetch-Site`.
+ * `Accept-Language`, and no page can add a `Sec-` header. Node's `fetch` also sends `Accept-Language`, but unlike a browser it sends
+ * `Sec-Fetch-Mode` without `Sec-Fetch-Site`.
  */
 export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true;
@@ -54,8 +55,8 @@ export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * Whether a cross-origin page may have triggered this request. Requests for images, links and prefetches do not identify their page, so
- * this is true for every `GET` or `HEAD` from a browser. It is false for other methods.
+ * Whether a cross-origin page may have triggered this request. Requests for images, links and prefetches do not say which page triggered
+ * them. So this returns true for every `GET` or `HEAD` from a browser, and false for other methods.
  */
 export function mayBeForged(method: string | undefined, headers: IncomingHttpHeaders): boolean {
   if (method !== 'GET' && method !== 'HEAD') return false;

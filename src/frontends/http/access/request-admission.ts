@@ -22,8 +22,8 @@ import { mayBeForged } from './cross-origin-guard.ts';
 export const tokenParameter = '_token';
 
 /**
- * Authenticates a request, then either calls `serve` with its user or sends an error reply. If a password must be verified, this happens
- * asynchronously.
+ * Authenticates a request, then either calls `serve` with the user or sends an error reply. It does so asynchronously if a password must be
+ * verified.
  */
 export function admitRequest(
   access: Access,
@@ -76,9 +76,10 @@ export function admitRequest(
 }
 
 /**
- * Whether an authorised request carries a token that a cross-origin page could not have supplied. Browsers add Basic credentials
- * automatically, but never a `Bearer` header, and a page can set that header only after a preflight. Any page can put a token in a URL, so
- * a URL token qualifies only if authentication is enabled and the token was verified.
+ * Whether an authorised request carries a token that a cross-origin attacker could not have supplied.
+ *
+ * A `Bearer` header qualifies: browsers never add it automatically, as they do Basic credentials, and a page can set it only after a CORS
+ * preflight. Any page can put a token in a URL, so a URL token qualifies only if authentication is enabled and the token was verified.
  */
 export function hasExplicitToken(
   { requestHeaders, user }: Pick<KeyExchange, 'requestHeaders' | 'user'>,
@@ -130,7 +131,10 @@ function refusalOf(login: Exclude<Login, { readonly kind: 'known' }>): ErrorRepl
   }
 }
 
-/** The key of a `/kv` request; empty for other paths, and for an invalid key, which the handler refuses. */
+/**
+ * The key of a `/kv` request, as a list of one. The list is empty for other paths. It is also empty if the key is invalid; the handler
+ * refuses such a request later.
+ */
 function keysOf({ path }: RequestTarget): readonly Uint8Array[] {
   if (!isKeyPath(path)) return [];
   try {

@@ -7,7 +7,7 @@
  *   DELETE /debug/backup?copy=                   removes the copy
  *   POST   /debug/backup/done                    records the time of a finished cluster backup, for `/metrics`
  *
- * A copy holds every write that was acknowledged before the copy was requested.
+ * A copy includes all writes acknowledged before it was requested.
  */
 
 import * as z from 'zod';

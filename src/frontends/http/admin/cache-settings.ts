@@ -12,7 +12,10 @@ export async function changeCaches(node: NodeApi, limits: readonly CacheLimit[])
   return cachesJson(node);
 }
 
-/** The limits, usage and evictions of the caches, as JSON. Sizes are cluster-wide and count each key once, regardless of replication. */
+/**
+ * The limits, usage and evictions of the caches, as JSON. Sizes are cluster-wide totals that include each key once, regardless of
+ * replication.
+ */
 export function cachesJson(node: NodeApi): object {
   const { caches = [], goneKeys = 0, goneBytes = 0 } = node.caches?.status() ?? {};
   return {

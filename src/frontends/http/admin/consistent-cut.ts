@@ -1,6 +1,6 @@
 /**
- * Makes the backup copies of several nodes end at one consistent point. No multi-key transaction commits at that point, so a backup
- * contains each transaction completely or not at all (replica/transactions/ledger-freeze.ts).
+ * Coordinates a backup across nodes, so that their copies form a consistent cut. Multi-key transactions cannot commit while the cut is
+ * taken, so a backup contains each transaction completely or not at all (replica/transactions/ledger-freeze.ts).
  *
  *   POST /debug/backup/moment  {"to":"meet"}     reports whether this node has copied everything except the log's tail
  *                              {"to":"hold"}     pauses transaction commits
@@ -8,8 +8,8 @@
  *                              {"to":"release"}  resumes commits; returns false if the pause had already ended
  *                              {"to":"finish"}   completes the copy, up to the position of the last "mark"
  *
- * The backup command sends each request to all nodes before it sends the next. In case the command crashes, the pause expires after the
- * time given in `?hold_ms=`.
+ * The backup command sends each request to all nodes before it sends the next. The pause expires after `?hold_ms=` milliseconds, so commits
+ * resume even if the command crashes.
  */
 
 import { StoreError } from '../../../core/errors.ts';
@@ -47,7 +47,7 @@ export class CommonMoment {
       await new Promise<void>((resolve, reject) => {
         const gone = new StoreError(
           'REQUEST_TIMEOUT',
-          'the backup command stopped responding before it finished the copy',
+          'the backup command stopped responding before the copy was finished',
         );
         this.#silence = setTimeout(() => reject(gone), clientLimits.commonMomentMsMax).unref();
         this.#finish = resolve;

@@ -1,6 +1,6 @@
 /**
- * Records as JSON, in the format of the Go demo from which this project grew. `ts` is the version's wall-clock time in milliseconds,
- * `counter` orders versions within the same millisecond, and `writer_id` is the node that assigned the timestamp.
+ * Records as JSON, in the format of this project's predecessor, a demo written in Go. `ts` is the version's wall-clock time in
+ * milliseconds, `counter` orders versions within the same millisecond, and `writer_id` is the node that assigned the timestamp.
  */
 
 import { nodeOfActor } from '../../../core/record/dot.ts';
@@ -30,7 +30,7 @@ export function recordJsonOf(record: StoredRecord): Record<string, unknown> {
     value: encodeBase64(value),
     ...digestJsonOf(record.version),
     ...(contentType === '' ? {} : { content_type: contentType }),
-    // For a large collection, `value` is only the root of a tree. The rest is stored in separate pages.
+    // A large collection is stored as a B+tree. `value` is then only the root, and the other pages are stored separately.
     ...(isTree === true ? { is_tree: true, collection: shapeOf(record.version) } : {}),
   };
 }

@@ -3,7 +3,7 @@
  *
  * These routes never contact another node, so an operator can see which replica holds which record. A put uses the caller's timestamp and
  * is merged like any other write, so it cannot replace a newer version. A timestamp too far ahead of the clock is refused, since it would
- * hide later writes. To store the record as a hint, set `hint_for` to the id of a cluster member.
+ * hide later writes. To store the record as a hint for another member (hinted handoff), set `hint_for` to that member's id.
  */
 
 import * as z from 'zod';

@@ -7,7 +7,7 @@ import type { ClusterMember, ClusterRecord } from '../../../core/ring/cluster-re
 /** The header that carries the highest compatibility level that a joining node supports. */
 export const spokenLevelHeader = 'x-mini-dynamo-level';
 
-/** The header that carries the cluster id, sent by a member that rejoins to announce a new address. */
+/** The header that carries the cluster id. A member sends it when rejoining to announce a new address. */
 export const clusterIdHeader = 'x-mini-dynamo-cluster';
 
 /** Throws `BAD_REQUEST` if the joining node belongs to another cluster. */
@@ -74,8 +74,8 @@ function refuseAddress(
 
 /**
  * Chooses the zone of a new member that did not specify one. (Replicas of a key are placed in different zones.) If every existing member
- * uses its node id as its zone, the new member does the same. If the operator has named the zones, throws `BAD_REQUEST` to ask for the new
- * member's zone.
+ * uses its node id as its zone, the new member does the same. If the operator has named the zones, the new member must specify one too, so
+ * this function throws `BAD_REQUEST`.
  */
 function zoneFor(
   { members }: ClusterRecord,
@@ -91,7 +91,7 @@ function zoneFor(
   }
   if (joining.length === 1) return '';
   throw badRequest(
-    `${node} has several workers, but the members of this cluster have no zones, which are needed to keep the replicas of a key ` +
+    `${node} has several workers, but the members of this cluster have no zones. Zones are needed to keep the replicas of a key ` +
       'on different machines: give each member a zone first (mini-dynamo set <id> --zone <name>)',
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Routes for manual maintenance. `POST /debug/repair`, `/debug/scrub` and `/debug/compact` start a task and reply immediately; `GET` on the
- * same path returns its progress and result.
+ * Routes for manual maintenance. `POST /debug/repair`, `/debug/scrub` and `/debug/compact` start a task and reply immediately. `GET` on the
+ * same path returns the task's progress and result.
  *
  * A repair compares records with every other replica that is up, in both directions, even where the Merkle hashes already match. The body
  * `{}` repairs all partitions; `{"partition": 5}` or `{"key": "cart/1"}` repairs a single partition. Only one task of each kind runs at a

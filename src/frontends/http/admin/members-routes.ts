@@ -2,10 +2,11 @@
  * `/cluster`: membership and partition ownership, and online changes to both.
  *
  * An operator first stages membership changes, which the API calls "wishes". `GET /cluster/plan` shows which partitions they would move,
- * and `POST /cluster/apply` starts exactly that plan. The reply to a change is 202 with the new version of the cluster record (the agreed
- * membership and settings). The change completes automatically, however long the data takes to move; `GET /cluster` reports its progress.
+ * and `POST /cluster/apply` starts exactly that plan. The reply to a change is 202, with the new version number of the cluster record. That
+ * record holds the agreed membership and settings. The change completes automatically, however long the data takes to move; `GET /cluster`
+ * reports its progress.
  *
- * The workers of a node join and leave together: a staged change for the node applies to all its workers.
+ * A node may run several worker processes, each of which is a member. A staged change for the node applies to all its workers.
  */
 
 import * as z from 'zod';
@@ -175,7 +176,7 @@ export function membersRoutes({
 
 /**
  * Throws `BAD_REQUEST` if a new node does not support the cluster's compatibility level. The node sends its level in a header, because
- * releases that predate compatibility levels reject unknown body fields. A node on such a release sends no header, and is assumed to be at
+ * older releases reject unknown body fields. A node that sends no header predates compatibility levels, and is assumed to be at
  * `firstLevel`.
  */
 function checkLevel({ level }: ClusterRecord, reply: ClientReply): void {
@@ -222,7 +223,8 @@ export async function answerChange(
 }
 
 /**
- * Throws `BAD_REQUEST` if, without the `lost` members, some partition has too few replicas to be sure of holding every acknowledged write.
+ * Throws `BAD_REQUEST` if giving up the `lost` members could lose acknowledged writes, because some partition would have too few replicas
+ * left.
  */
 function refuseLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: QuorumSettings): void {
   const partitions = owners.flatMap((owning, partition) => {
@@ -240,8 +242,8 @@ function versionOf({ version }: ClusterRecord): { readonly version: number } {
 }
 
 /**
- * Expands staged changes to all workers of the named nodes. Throws `BAD_REQUEST`. Unknown ids are passed through, and rejected when the
- * changes are staged.
+ * Expands staged changes to all workers of the named nodes. Throws `BAD_REQUEST` for an invalid change. Unknown ids are passed through, for
+ * `members.wish` to reject.
  */
 function wishesOf(
   record: ClusterRecord,
@@ -261,7 +263,7 @@ function wishesOf(
       }
       return workers.map((worker, index): [NodeId, MemberWish] => {
         const replacedBy = successors[index];
-        // A replaced member leaves gracefully if it is up. Otherwise it cannot hand over its data, and is removed.
+        // A member that is being replaced leaves gracefully if it is up. Otherwise it cannot hand over its data, and is removed.
         const going = go ?? (replacedBy === undefined ? undefined : isAlive(worker) ? 'leave' : 'remove');
         if (going === 'leave' && !isAlive(worker) && record.members.some((member) => member.id === worker)) {
           throw badRequest(
@@ -349,7 +351,10 @@ function withAgreed(
   };
 }
 
-/** The effective settings, and which of them are stored in the cluster record. The others come from each node's nodes.json. */
+/**
+ * The effective settings, plus the names of those that are stored in the cluster record. All other settings come from each node's
+ * nodes.json.
+ */
 function settingsJson({ record, settings }: Pick<MembersApi, 'record' | 'settings'>): object {
   return {
     settings: { siblings: siblingsJson(settings.siblings), groups: settings.groups },
@@ -409,7 +414,7 @@ function partitionBytes(node: NodeApi): number | undefined {
 }
 
 /**
- * Counts the partitions to which the plan adds more than one new owner. Requests for those partitions may have to wait until the data has
+ * Counts the partitions that gain more than one new owner under the plan. Requests for those partitions may have to wait until the data has
  * been transferred.
  */
 function crowdedIn({ owners }: ClusterRecord, plan: Plan): number {

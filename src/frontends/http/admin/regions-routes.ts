@@ -24,7 +24,9 @@ const nodes = z
   .min(1)
   .max(2 * limits.membersMax);
 
-/** The schema of a cluster's `offer` in `GET /cluster/regions`: the details that another region needs in order to link to the cluster. */
+/**
+ * The schema of the `offer` field in `GET /cluster/regions`. An offer holds the details that another region needs to link to this cluster.
+ */
 export const offerFields = {
   id: z.string().refine(isClusterId, 'must have 32 hexadecimal digits').exactOptional(),
   founding: wholeNumber(0),
@@ -101,10 +103,7 @@ function otherJson(region: FollowedRegion): object {
   };
 }
 
-/**
- * A replication lag in milliseconds, as JSON: -1 until the region has caught up for the first time, and null if no node has reported the
- * lag.
- */
+/** A replication lag in milliseconds, as JSON. It is -1 if the region has never caught up, and null if no node has reported the lag. */
 function ageJson(ms: number | undefined): number | null {
   if (ms === undefined) return null;
   return ms === Infinity ? -1 : Math.round(ms);

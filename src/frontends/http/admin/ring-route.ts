@@ -10,7 +10,9 @@ export function ringRoute(node: RingSource): Route {
   return route('GET /ring', 'user', () => json(ringForClients(node)));
 }
 
-/** Builds the body of `GET /ring`. The workers of a node share one address, so they appear as one entry. */
+/**
+ * Builds the body of `GET /ring`. Each worker process of a node is a cluster member, but they share one address and so appear as one entry.
+ */
 export function ringForClients({ id, members }: RingSource): Ring {
   const { record, settings } = members;
   const addresses = [...new Set(record.members.map(({ clients }) => clients))];

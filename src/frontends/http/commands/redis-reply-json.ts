@@ -1,6 +1,6 @@
 /**
- * Converts RESP2 replies to JSON incrementally. Building objects and then one JSON string could use many times the size of the replies in
- * heap memory, and stall the node.
+ * Converts RESP2 replies to JSON incrementally. Parsing them into objects first could stall the node, and take many times their size on the
+ * heap.
  *
  * An integer beyond 2^53 becomes a string, since most JSON parsers would round it.
  */
@@ -50,7 +50,7 @@ export class ReplyReader {
     return this.#bytes.subarray(start, end);
   }
 
-  /** Reads the next reply as JSON. It uses no recursion, because a script can return deeply nested arrays. */
+  /** Reads the next reply as JSON. Avoids recursion, because a script can return deeply nested arrays. */
   *json(form: ReplyForm): JsonPieces {
     /** The number of items still to be read in each open array. */
     const lacking: number[] = [];

@@ -2,13 +2,13 @@
  * `/redis`: the REST protocol of `@upstash/redis`, for edge functions and other clients that cannot open a Redis connection.
  *
  *   POST /redis                  ["SET","cart/1","apples"]        {"result":"OK"}
- *   GET  /redis/set/cart%2F1/apples?EX=60                         the same; a body is inserted before the query arguments
+ *   GET  /redis/set/cart%2F1/apples?EX=60                         the same; a request body, if any, is the argument after those in the path
  *   POST /redis/pipeline         [["INCR","a"],["GET","b"]]       [{"result":1},{"result":null}]
  *   POST /redis/multi-exec       like /redis/pipeline, but runs as one transaction
  *   GET  /redis/subscribe/news   server-sent events, each as `data: message,news,hello`
  *
- * Any web page can make a browser send a `GET` or `HEAD`. Such a request from a browser may therefore run only read commands, unless it
- * carries a token.
+ * Any web page can make a browser send a `GET` or `HEAD`. So a browser's `GET` or `HEAD` is limited to read commands, unless it carries a
+ * token.
  *
  * https://upstash.com/docs/redis/features/restapi
  */
@@ -116,8 +116,8 @@ function listIn(body: unknown): readonly unknown[] {
 }
 
 /**
- * Checks that the body is an array of arrays. Any other item fails the whole request, because the client may have sent a single command
- * instead of a list.
+ * Checks that the body is an array of arrays. An item that is not an array fails the whole request, because the client may have sent a
+ * single command instead of a list.
  */
 function listOfCommands(body: unknown): readonly unknown[] {
   const list = listIn(body);

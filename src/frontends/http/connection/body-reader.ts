@@ -4,10 +4,12 @@
  * A body whose declared length exceeds the limit is refused without being read. A chunked body is measured as it arrives.
  *
  * A shared budget limits the total memory of all bodies. Each body is charged for the memory allocated so far (at most eight times the
- * bytes received), not for its declared length. Otherwise thirty idle uploads could lock out all other clients.
+ * bytes received), not for its declared length. Otherwise thirty clients that declare a large body and send nothing could lock out all
+ * others.
  *
- * Chunks are copied into one growing buffer, because a million one-byte chunks would cost a hundred times their size as objects. The buffer
- * grows to the declared length once an eighth of the body has arrived. If no length was declared, the buffer doubles whenever it is full.
+ * Chunks are copied into one growing buffer, because a million one-byte chunks would take a hundred times their size if kept as separate
+ * objects. The buffer grows to the declared length once an eighth of the body has arrived. If no length was declared, the buffer doubles
+ * whenever it is full.
  */
 
 import type { IncomingMessage } from 'node:http';
@@ -79,8 +81,8 @@ export class BodyReader implements PendingBody {
   }
 
   /**
-   * Resolves to the whole body, or to undefined if the client disconnected. Rejects with `VALUE_TOO_LARGE`, `OVERLOADED`, or the error with
-   * which the connection aborts the body (`REQUEST_TIMEOUT`, `BAD_REQUEST`).
+   * Resolves to the whole body, or to undefined if the client disconnected. Rejects with `VALUE_TOO_LARGE` or `OVERLOADED`. If the
+   * connection aborts the body, rejects with `REQUEST_TIMEOUT` or `BAD_REQUEST`.
    */
   read(): Promise<Uint8Array | undefined> {
     return new Promise((resolve, reject) => {

@@ -4,9 +4,9 @@
  * A client may pipeline any number of requests (RFC 9112, §9.3.2). Reads run concurrently, but a write runs alone, so that a pipelined GET
  * sees the preceding PUT.
  *
- * A single socket read can contain two thousand GETs, each for an 8 MiB value. So a request starts only if the connection's output buffer
- * limit has space for one maximum-size value per running request. This enforces the limit before any value is fetched. The remaining
- * requests are held (queued), and the socket is paused until they have started.
+ * A single socket read can contain two thousand GETs, each for an 8 MiB value. So each running request reserves room for one maximum-size
+ * value in the connection's output buffer. This enforces the output limit before any value is fetched. Requests that do not fit are held
+ * (queued), and the socket is paused until they have started.
  *
  * A client that reaches the output limit and reads nothing for `readStallMs` is disconnected.
  */
@@ -22,7 +22,7 @@ import { STATUS_CODES } from './node-http.ts';
 import type { NotedReplies } from '../kv/recorded-replies.ts';
 
 export interface PipelineLimits {
-  /** Maximum requests per connection that are running or whose replies have not been flushed yet. */
+  /** Maximum unfinished requests per connection. A request counts from when it starts until its reply is flushed. */
   readonly pipelineMax: number;
   /** Maximum held (queued) requests per connection. */
   readonly heldMax: number;
@@ -99,7 +99,7 @@ export class ClientConnection implements ReplyConnection {
 
   /** Accepts the next request from the parser, and either starts or holds it. */
   accept(reply: ClientReply): void {
-    // The parser keeps emitting requests after an error that closes the connection. Those requests must not run.
+    // After an error that closes the connection, the parser may still emit requests. They must not run.
     if (this.#abandoned || this.#failure !== undefined || this.#socket.destroyed) return;
     const { limits, load } = this.#context;
     reply.clientConnection = this;
@@ -182,7 +182,7 @@ export class ClientConnection implements ReplyConnection {
     if (this.#running + this.#answered + this.#held.length === 0) this.#idle();
   }
 
-  /** Drops the held requests and ignores later ones. Called when a reply announces that the connection will close. */
+  /** Drops the held requests and ignores later ones. Called before a reply with `Connection: close` is sent. */
   abandon(): void {
     this.#abandoned = true;
     this.#context.load.requests -= this.#held.length;

@@ -16,8 +16,8 @@ import { waitsUntilMsOf } from '../kv/key-headers.ts';
 import { ServerResponse } from './node-http.ts';
 
 /**
- * `held`: waiting to start. `running`: a handler is working on it. `answered`: written to the socket, but not flushed. `closed`:
- * flushed, or the connection has closed.
+ * The phase of a request and its reply. `held`: waiting to start. `running`: a handler is working on it. `answered`: written to the socket,
+ * but not flushed. `closed`: flushed, or the connection has closed.
  */
 export type ReplyPhase = 'held' | 'running' | 'answered' | 'closed';
 
@@ -37,7 +37,7 @@ export interface ReplyConnection {
   closed(reply: ClientReply): void;
   /** Starts the queued requests that are now allowed to run. */
   pump(): void;
-  /** Drops the queued requests and ignores later ones. Called when a reply announces that the connection will close. */
+  /** Drops the queued requests and ignores later ones. Called before a reply with `Connection: close` is sent. */
   abandon(): void;
 }
 

@@ -1,8 +1,8 @@
 /**
  * Renders an error response, either as JSON with a stable `code` or as one line of plain text. The code determines the HTTP status.
  *
- * A 4xx error is plain text unless the client's `Accept` header prefers JSON. 503 and 507 are mostly handled by programs that retry, so
- * they are JSON unless the client prefers text. `docs/reference/errors.md` lists the meaning of each code.
+ * A 4xx error is plain text unless the client's `Accept` header prefers JSON. Errors 503 and 507 are mostly read by programs that retry, so
+ * these errors are JSON unless the client prefers text. `docs/reference/errors.md` lists the meaning of each code.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -143,7 +143,10 @@ function weightOf(parameters: readonly string[]): number {
 
 /** The short retry delay, in seconds: long enough to route around a dead node, and short enough for a waiting user. */
 const soon = 1;
-/** The long retry delay, in seconds, for conditions that clear slowly, such as a full disk that needs compaction or an operator. */
+/**
+ * The long retry delay, in seconds, for conditions that clear slowly. For example, a full disk has to wait for compaction or for an
+ * operator.
+ */
 const later = 10;
 
 /**

@@ -1,8 +1,8 @@
 /**
  * Server-sent events: replies that stay open until the client disconnects.
  *
- * An idle stream sends periodic comments, so that each side notices when the other side is gone. A client that does not read is
- * disconnected. A new stream is refused if it would exceed the heap budget for streams.
+ * An idle stream periodically sends an SSE comment line as a keep-alive, so that each side notices when the other side is gone. A client
+ * that does not read is disconnected. A new stream is refused if it would exceed the heap budget for streams.
  */
 
 import { badRequest } from '../../../core/errors.ts';
@@ -14,7 +14,7 @@ import { heapCosts, type HeapBudget } from './heap-budget.ts';
 /** The maximum time between writes. Proxies and clients may close a stream that has been idle for 30 seconds. */
 const silenceMsMax = 15_000;
 
-/** While the output budget of all streams is exceeded, a stream is disconnected if it has more unsent bytes than this. */
+/** When all streams together exceed the output budget, any stream with more than this many unsent bytes is disconnected. */
 const modestBytes = 64 * 1024;
 
 /** The subscriptions of a stream. */
@@ -26,7 +26,7 @@ export interface StreamSubjects {
 }
 
 interface OpenStream {
-  /** The time of the last event or comment. */
+  /** When the last event or keep-alive was sent. */
   sentAtMs: number;
   /** Bytes that were still unsent at `sentAtMs`. */
   unsentBytes: number;
@@ -70,7 +70,7 @@ export class EventStreams {
       release();
     };
     this.#open.set(reply, { sentAtMs: 0, unsentBytes: 0 });
-    // Listen on the socket too: a pipelined reply that was never assigned the socket emits no `close` event.
+    // Listen on the socket too. A pipelined reply emits no `close` event if it is still waiting for its turn on the socket.
     socket.once('end', leave).once('close', close);
     reply.once('close', close);
     // Mark the request as answered, so that the open stream does not block other requests.

@@ -7,8 +7,7 @@
  * a request to fail. The two parsers cannot disagree about where a request ends: a request accepted here has at most one `Content-Length`
  * and ends with the packet (RFC 9112, §6.3).
  *
- * Clients repeat their headers from request to request, so a header block is parsed once, and the result is reused while later requests
- * have the same block.
+ * Clients repeat their headers from request to request, so the last parsed header block is cached and reused.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';

@@ -1,13 +1,13 @@
 /**
- * The fast path for `/kv` requests. It parses them directly from a connection's packets and writes replies to the socket, which avoids the
- * objects that `node:http` allocates per request. In measurements, this halves the coordinator's cost of a small GET.
+ * The fast path for `/kv` requests. It parses requests directly from a connection's packets and writes replies to the socket, which avoids
+ * the objects that `node:http` allocates per request. In measurements, this halves what a small GET costs on the coordinator.
  *
  * It serves one request at a time, and only the simple requests that `fast-path-request.ts` accepts. Any other packet moves the connection
  * to `node:http` permanently, once the current reply has been written. So `node:http` handles pipelining, large and chunked bodies,
  * `Expect`, other routes, and all malformed input.
  *
- * No further request is read while one is running or its reply is unflushed, so a connection queues at most one reply. A client that does
- * not read the reply for `stallMs` is disconnected.
+ * The next request is read only after the previous reply has been flushed, so a connection queues at most one reply. A client that does not
+ * read the reply for `stallMs` is disconnected.
  */
 
 import type { OutgoingHttpHeader } from 'node:http';
@@ -109,7 +109,7 @@ export class PlainLane {
     load.outputBytes += queuedBytes;
     this.#socket.pause();
     this.#socket.setTimeout(this.#options.context.limits.stallMs);
-    // The callback of an empty write runs once all earlier writes are flushed. If they are never flushed, it may never run.
+    // The callback of an empty write runs once all earlier writes are flushed. If they are never flushed, the callback may never run.
     this.#socket.write('', () => {
       load.outputBytes -= queuedBytes;
       this.#flushing = false;

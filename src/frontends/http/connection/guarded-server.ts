@@ -55,8 +55,8 @@ export interface GuardedServer {
 }
 
 /**
- * Creates a server that enforces the limits. Simple `/kv` requests take the fast path (fast-path.ts) to `plain.serve`. The first request of
- * any other kind moves its connection to `node:http` permanently, and from then on its requests go to `context.serve`, in order.
+ * Creates a server that enforces the limits. Simple `/kv` requests take the fast path (fast-path.ts) to `plain.serve`. Any other request
+ * moves its connection to `node:http` permanently. From then on, the connection's requests go to `context.serve`, in order.
  */
 export function createGuardedServer(
   context: ConnectionContext,
@@ -146,8 +146,8 @@ export function createGuardedServer(
   server.emit('listening');
 
   async function close(graceMs: number): Promise<void> {
-    // A connection that looks idle may have a request in transit. Waiting briefly lets the node reply that the request was not applied. If
-    // the connection simply closed, the client would not know the outcome.
+    // A connection that looks idle may have a request in transit. A short wait gives the node time to answer it with `not-applied`. If the
+    // connection simply closed, the client would not know the outcome.
     const ending = setTimeout(() => {
       for (const connection of connections) connection.stop();
     }, timeouts.lateRequestMs);

@@ -1,5 +1,5 @@
 /**
- * Admission control for the JavaScript heap, since a process that exhausts it aborts.
+ * Admission control for the JavaScript heap. The process aborts if the heap runs out.
  *
  * A small request can use a lot of heap: parsed JSON takes up to a hundred times the size of its text, and an event stream keeps its
  * subscriptions in memory. So each JSON body and event stream reserves its estimated size first. Each budget is a fixed fraction of the
@@ -22,8 +22,8 @@ export const heapCosts = {
   /** Overhead per key or channel that an event stream subscribes to, excluding the name's bytes. */
   streamName: 1_024,
   /**
-   * Per prefix or pattern that an event stream subscribes to. This is more than its memory use, to account for matching it against every
-   * change or message.
+   * Per prefix or pattern that an event stream subscribes to. The figure is higher than the real memory use, because each pattern must also
+   * be matched against every change or message.
    */
   streamPattern: 4_096,
   /** Per watched key: the pending RPCs that this node sends to the key's replicas and receives from other nodes. */
@@ -69,7 +69,7 @@ export class HeapBudget {
 export interface HeapBudgets {
   readonly json: HeapBudget;
   readonly streams: HeapBudget;
-  /** The maximum number of watched keys (`NodeApi.watchedKeys`) up to which HTTP clients may start new watches. */
+  /** HTTP clients cannot start a watch that would take the node's watched keys (`NodeApi.watchedKeys`) above this limit. */
   readonly watchedKeysMax: number;
 }
 
