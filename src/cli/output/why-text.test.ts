@@ -122,7 +122,7 @@ test('no repair is announced for a key that is corrupt on every replica', () => 
   ]);
   const down = { ...damaged, id: 'n2', failure: null, state: 'down', message: 'it cannot be reached' };
   const one = sentences({ nodes: [{ id: 'n1', ...damaged }, down] });
-  assert.equal(one.at(-1), 'Any intact copy is on a node that did not answer. Start n2.');
+  assert.equal(one.at(-1), 'If an intact copy exists, it is on a node that did not answer. Start n2.');
   const hints = [{ ...copy, holder: 'n3', target: 'n1' }];
   assert.match(sentences({ hints })[0] ?? '', /the other replicas will repair it\.$/);
 });

@@ -499,7 +499,7 @@ test("/debug/why reports each node's copy of a key, the pending hints, and how e
     verdict:
       'n1 has no copy.\n' +
       'n2 is down (it cannot be reached); no hint is stored for it.\n' +
-      'Any intact copy is on a node that did not answer. Start n2.',
+      'If an intact copy exists, it is on a node that did not answer. Start n2.',
     nodes: [
       { id: 'n1', role: 'owner', ...nothing },
       { id: 'n2', role: 'owner', ...down },

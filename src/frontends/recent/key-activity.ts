@@ -1,5 +1,5 @@
 /**
- * Tracks the last writer of each key. For keys that are open in the web console, also tracks recent changes and who is viewing them.
+ * Tracks the last writer of each key. For a key that is open in the web console, also tracks its recent changes and its viewers.
  *
  * Every write stores its client's name in a fixed-size table indexed by the key's token (its hash), at negligible cost. If two keys share a
  * slot, only the later write is remembered. Full commands are stored only for keys that are open in the console.

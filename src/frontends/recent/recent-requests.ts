@@ -23,7 +23,7 @@ export interface FinishedRequest {
   readonly privacy?: { readonly sender: User | undefined; readonly words: readonly Buffer[] } | undefined;
   /** The request's keys, in their stored form. */
   readonly keys: readonly Uint8Array[];
-  /** A note that explains why this command can be slow even on a healthy cluster; undefined for cheap commands. */
+  /** Explains why this command can be slow even on a healthy cluster; undefined for cheap commands. */
   readonly effort?: string | undefined;
 }
 
@@ -42,7 +42,7 @@ export interface NotedRequest extends FinishedRequest {
 export interface Failure {
   readonly code: string;
   readonly message: string;
-  /** What happened to the request. `failed` means that a script or batch failed, and its other commands may have taken effect. */
+  /** What happened to the request. `failed` means that a command in a script or batch failed; the other commands may have taken effect. */
   readonly outcome: 'not-read' | 'not-applied' | 'unknown' | 'failed';
   /** How many replicas acknowledged a quorum write, and how many were required. */
   readonly acknowledged?: number | undefined;
@@ -72,7 +72,7 @@ export function isFaultOfStore(code: string): boolean {
   return faults.has(code);
 }
 
-/** The arguments of a request that `viewer` may see. `viewer` is undefined if authentication is disabled. */
+/** Returns those arguments of a request that `viewer` may see. `viewer` is undefined if authentication is disabled. */
 export function wordsFor({ words, privacy }: FinishedRequest, viewer: User | undefined): readonly Buffer[] {
   // All unauthenticated clients share one user, so a matching user name does not prove that the viewer sent the request.
   const isOwn = viewer?.isForStrangers === false && privacy?.sender?.name === viewer.name;
@@ -107,7 +107,7 @@ export class RecentRequests {
     this.#wallNow = wallNow;
   }
 
-  /** `slowerThanMs` in microseconds, as `SLOWLOG` uses; negative if the slow log is disabled. */
+  /** `slowerThanMs` in microseconds, the unit of `SLOWLOG`; negative if the slow log is disabled. */
   get slowerThanMicros(): number {
     return this.slowerThanMs === Infinity ? -1 : Math.round(this.slowerThanMs * 1_000);
   }
@@ -144,7 +144,7 @@ export class RecentRequests {
     this.#slow = [noted, ...this.#slow].slice(0, this.lengthMax);
   }
 
-  /** Counts a failure and, unless this second's limit has been reached, stores the request. `describe` is called only if it is stored. */
+  /** Counts a failure, and stores the request unless `failuresPerSecondMax` is exceeded. `describe` is called only for a stored request. */
   noteFailed(failure: Failure, describe: () => FinishedRequest): void {
     const second = Math.floor(this.#wallNow() / 1_000);
     const count = (this.#failures.get(second) ?? 0) + 1;
@@ -165,7 +165,7 @@ export class RecentRequests {
   }
 
   #noteOf(request: FinishedRequest, told: Pick<NotedRequest, 'failure' | 'cause'>): NotedRequest {
-    // Keys are copied, since each may be a view that keeps a whole packet in memory.
+    // Copy the keys, since each may be a slice that keeps a whole network buffer in memory.
     const keys = request.keys.slice(0, keysKeptMax).map((key) => Uint8Array.from(key));
     const beganAtMs = this.#wallNow() - request.tookMs;
     return { ...request, keys, hasMoreKeys: keys.length < request.keys.length, ...told, beganAtMs };

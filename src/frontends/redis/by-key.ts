@@ -47,8 +47,8 @@ export async function runPlainly(session: Session, { command, words }: Call, way
   if (!Number.isInteger(count)) throw wrongArguments(command.name);
   let [bytes, stored] = [0, 0];
   const counting: Pick<WantedOperation, 'onRead' | 'onWritten'> = {
-    // Once the values' total size exceeds the limit, replace each further value with an error, so that reads still in flight cannot exhaust
-    // memory.
+    // Once the total size of the values exceeds the limit, replace each further value with an error. Otherwise the reads that are still in
+    // flight could exhaust memory.
     onRead: (read): ReadOutcome => {
       if (byKey === 'list' && read.kind === 'found') bytes += replyBytesOf(read);
       return bytes > clientOutputBytesMax ? tooLong : read;

@@ -3,8 +3,8 @@
  * merge the replies of several nodes.
  *
  * Everything is derived from the command's definition (`define-command.ts`). A definition may end with annotations (`remarks`): extra
- * flags, command tips and ACL `@category` names. Any category except `@dangerous` and `@admin` replaces the default category of the
- * command's group.
+ * flags, command tips and ACL `@category` names. A command's default category comes from its command group. Any listed category other than
+ * `@dangerous` and `@admin` replaces that default.
  */
 
 import { argumentsOf } from './call-arguments.ts';
@@ -83,7 +83,7 @@ export function infoOf(command: Command): Reply {
     integerReply(command.arity),
     // `movablekeys` tells clients to find the keys with `COMMAND GETKEYS`.
     setOf([...flagsOf(command), ...(isMovable ? ['movablekeys'] : [])]),
-    // Shard channels hash to slots like keys do, so their positions are reported as key positions.
+    // Shard channels hash to slots just as keys do, so channel arguments are reported as key positions.
     ...(isSharded ? [1, command.isSubscribing === true ? -1 : 1, 1] : [first, last, step]).map(integerReply),
     setOf(categoriesOf(command).map((category) => `@${category}`)),
     arrayReply(command.remarks.filter((word) => tip.test(word)).map(textReply)),

@@ -64,8 +64,8 @@ export interface CommandKeys {
 }
 
 /**
- * The context in which a keyless command runs. In a transaction or script, any of its cells serves as the context. Otherwise the context is
- * built from the client's session.
+ * The context in which a keyless command runs. In a transaction or script, the context is one of the operation's cells. Otherwise the
+ * context is built from the client's session.
  */
 export interface Scene {
   /** The current wall-clock time in milliseconds. */
@@ -85,8 +85,8 @@ export interface Bodies {
   /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyCell.beside`). */
   readonly onKey: KeyHandler;
   /**
-   * For commands that may block, such as `BLPOP`: parses the call into a description of the pop or read, which is applied to a key that has
-   * data. Throws `CommandError` for invalid arguments.
+   * For commands that may block, such as `BLPOP`. Parses the call into a `Want`, which describes what to pop or read once a key has data.
+   * Throws `CommandError` for invalid arguments.
    */
   readonly wants: (words: readonly Buffer[], keys: readonly Buffer[]) => Want;
   /** Runs a script. `cell` is any cell of the enclosing operation, and gives the script access to the other keys. */
@@ -153,8 +153,8 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    */
   readonly deletes?: 'exactly' | 'plainly';
   /**
-   * How replies are merged when a call is split by key because its keys are not in one key group. They are added up (`sum`), concatenated
-   * (`list`), or reduced to one `OK` (`all`).
+   * How to merge the per-key replies of a split call. A call is split if its keys are not in one key group. The replies are added up
+   * (`sum`), concatenated (`list`), or reduced to one `OK` (`all`).
    */
   readonly byKey?: 'sum' | 'list' | 'all';
   /**
@@ -169,7 +169,7 @@ export interface Command extends CommandSpec, Partial<Bodies> {
   readonly followsTogether?: boolean;
   /**
    * Like `followsTogether`, but for calls that may access any key of a key group, such as scripts. Returns whether this call may be batched
-   * with other calls on the same group. While batched calls run, no other command of their connection does.
+   * with other calls on the same key group. The connection's other commands wait until its batched calls have finished.
    */
   readonly followsInGroup?: (words: readonly Buffer[]) => boolean;
   /**
@@ -193,11 +193,14 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    * read those writes. True by default for scripts, and for commands that add to a list, a sorted set or a stream.
    */
   readonly mayWake?: boolean | ((words: readonly Buffer[]) => boolean);
-  /** Set for publishing commands. The call waits for earlier requests of its connection, but later requests don't wait for its reply. */
+  /**
+   * Set for commands that publish a message. The call waits for earlier requests of its connection, but later requests don't wait for the
+   * call's reply.
+   */
   readonly isSentAhead?: boolean;
   /** Whether this call changes cluster-wide state, although it has no key arguments. */
   readonly changesShared?: (words: readonly Buffer[]) => boolean;
-  /** Marks the command, or the listed subcommands, as acting on the client's connection, and therefore unavailable over HTTP. */
+  /** Marks the command, or the listed subcommands, as acting on the client's connection. Such commands are unavailable over HTTP. */
   readonly needsConnection?: true | readonly string[];
   /** Advice for an operator: why the command may be slow, and which alternative is faster. */
   readonly effort?: string;

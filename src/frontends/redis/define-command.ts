@@ -4,11 +4,11 @@
  *   defineCommand('hlen key', 'hash fast 2.0.0', 'Returns the number of fields.', (cell) => …)
  *
  * The first argument is the syntax as documented, from which the arity and the key positions are derived. The second lists the command
- * group, the flags, and the version of Redis whose behaviour the command implements. Remarks (further flags, command tips and ACL
- * categories for `COMMAND`) may follow the version: `'hash write fast 2.0.0 denyoom'`.
+ * group, the flags, and the Redis version that the command follows. Remarks (further flags, command tips and ACL categories for `COMMAND`)
+ * may follow the version: `'hash write fast 2.0.0 denyoom'`.
  *
- * A command with keys requires read or write access to them. Any other command must declare its permission, or no user may run it. For
- * example, `needs:user` applies to the whole command, and `needs:admin=kill,pause` to two subcommands.
+ * A command with keys requires read or write access to them. Any other command must declare the permission that it needs; otherwise no user
+ * may run it. For example, `needs:user` applies to the whole command, and `needs:admin=kill,pause` to two subcommands.
  */
 
 import type { Permission } from '../access/permission.ts';
@@ -63,7 +63,7 @@ export function defineCommand(
   if (command.onKey === undefined) return command;
   const isWrite = flags.includes('write');
   const onKeys = { ...command, event: given.event ?? (isWrite ? name : '') };
-  // Multi-key commands do not run concurrently with other pipelined commands, since they may have large replies or read undeclared keys.
+  // A multi-key command may have a large reply or read undeclared keys, so it does not run concurrently with other pipelined commands.
   // Commands that only return a count are exempt.
   if (keys === undefined || !isOneKey(keys)) return byKey === 'sum' ? onKeys : { isAlone: always, ...onKeys };
   // Only updates are batched, because a batch of reads with large replies could exhaust memory.

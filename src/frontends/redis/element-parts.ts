@@ -1,6 +1,6 @@
 /**
- * Splits commands with thousands of elements, such as those sent by tools that copy a whole collection. The node serves other clients
- * between the parts, but the command still takes effect atomically.
+ * Splits a command with thousands of elements into parts. Tools that copy a whole collection send such commands. The node serves other
+ * clients between the parts, but the command still takes effect atomically.
  */
 
 import type { MaybeParts, Parts } from '../../core/parts.ts';

@@ -27,8 +27,8 @@ export class LastRead {
     if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))
       return last.value;
     const value = valueIn(held);
-    // Do not cache a large collection, because only some of its pages are loaded. Do not cache a hash with field expiries either, because
-    // its contents depend on the time of the read.
+    // Do not cache a large collection, because only some of its B+tree pages are loaded. Do not cache a hash with field expiries either,
+    // because its contents depend on the time of the read.
     if (value.kind !== 'string' && held.trees === undefined && !(value.kind === 'hash' && value.hasExpiries))
       this.#last = { name: Buffer.from(name), database, dot, value };
     return value;

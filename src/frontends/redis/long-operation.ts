@@ -2,9 +2,9 @@
  * Time slicing for an operation that may take seconds, such as a script that cleans up a queue, or a transaction with thousands of
  * commands.
  *
- * The operation pauses every few milliseconds, so that the node can do other work. The caller repeats `goOn` until it returns a result. If
- * the keys have changed between two calls, the operation restarts. Otherwise it resumes, or returns its cached result if it has already
- * finished.
+ * The operation pauses every few milliseconds, so that the node can do other work. The caller calls `goOn` repeatedly until it gets a
+ * result. If the operation's keys were modified between two calls, the operation restarts. Otherwise it resumes or, if already finished,
+ * returns its cached result.
  */
 
 import { isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
@@ -13,15 +13,14 @@ import { clientLimits } from '../client-limits.ts';
 import { CommandError, StoppedOperation } from './reply.ts';
 
 /**
- * The clocks that decide when a script or transaction pauses, and when it is stopped. The simulator freezes them, because they measure work
- * within one event-loop tick, which takes no virtual time (sim/kernel/alarm.ts).
+ * The clocks that decide when a script or transaction pauses, and when it is stopped. They measure work within one event-loop tick. A tick
+ * takes no virtual time, so the simulator freezes these clocks (sim/kernel/alarm.ts).
  */
 export const operationClock = {
   /** Milliseconds on the monotonic clock. */
   monotonicMs: (): number => performance.now(),
   /**
-   * CPU time of this thread in milliseconds, which is unaffected by other processes. On Node 20 and 22, it covers all threads of the
-   * process.
+   * CPU time of this thread in milliseconds. Other processes do not affect it. On Node 20 and 22, it covers all threads of this process.
    */
   processorMs: (): number => {
     const { user, system } = Object.hasOwn(process, 'threadCpuUsage')
@@ -31,7 +30,7 @@ export const operationClock = {
   },
 };
 
-/** Returns an id for the stored values of the operation's keys. See `KeysToChange.versionOf`. */
+/** Returns a string that identifies the stored version of the operation's keys. See `KeysToChange.versionOf`. */
 type VersionOf = () => string | undefined;
 
 export class LongOperation<Result> {
@@ -65,8 +64,8 @@ export class LongOperation<Result> {
       return this.#nextPart();
     } catch (error) {
       this.end();
-      // A resumed run still reads from the B+tree pages that were loaded for an earlier call of `goOn`. Restart it, so that it reports the
-      // pages that the current call lacks.
+      // A resumed run still uses the B+tree pages that were loaded for an earlier call of `goOn`. Restart the run, so that it reports which
+      // pages are missing in the current call.
       if (error instanceof MissingPages) return this.goOn(versionOf, begin);
       throw error;
     }

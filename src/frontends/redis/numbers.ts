@@ -43,7 +43,7 @@ export function minusOf(value: WholeNumber): WholeNumber {
   return -value;
 }
 
-/** Parses a number as C's `strtod` does. Returns undefined for `nan`, and if any text follows the number. */
+/** Parses a number as C's `strtod` does. Returns undefined if the text is `nan` or has trailing characters. */
 export function doubleIn(text: string): number | undefined {
   const infinity = /^\s*([+-]?)inf(?:inity)?$/i.exec(text);
   if (infinity !== null) return infinity[1] === '-' ? -Infinity : Infinity;
@@ -141,7 +141,7 @@ function decimalText(value: bigint): string {
   return `${value < 0n ? '-' : ''}${whole}${fraction === '' ? '' : '.'}${fraction}`;
 }
 
-/** Wraps the bytes in a `Buffer`. Returns an empty buffer, which fails to parse, if they are too long to be a float. */
+/** Wraps the bytes in a `Buffer`. If they are too long to be a float, returns an empty buffer, so that parsing fails. */
 function floatWordOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length < floatBytesMax ? bytes.length : 0);
 }

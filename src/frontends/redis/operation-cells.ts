@@ -1,6 +1,6 @@
 /**
- * One run (attempt) of an operation, such as a command, script or transaction (`operation.ts`). It holds a cell for each key that the
- * commands access, and the changes to all cells take effect together. A cell (`KeyCell`) is the in-memory working copy of one key.
+ * One run (attempt) of an operation (`operation.ts`). An operation is a command, a script or a transaction. The run holds a cell
+ * (`KeyCell`), an in-memory working copy, for each key that it accesses. The changes to all cells take effect together.
  *
  * A key group is a set of keys, such as those with one {hash tag}, that are replicated and updated as one unit. Plain reads and writes use
  * quorums, without Paxos.
@@ -34,7 +34,7 @@ import { areTogether, type ServerView, type Session } from './session.ts';
  */
 export type OperationPath = Way | 'look';
 
-/** Aborts a run that accesses a key that has not been read from the store. The operation may restart with this key added. */
+/** Aborts a run when it accesses a key that has not been read from the store. The operation may restart with this key added. */
 export class KeyWanted extends Error {
   readonly key: Buffer;
 
@@ -44,7 +44,7 @@ export class KeyWanted extends Error {
   }
 }
 
-/** Aborts a run that needs a key listing. The operation restarts once the listing has been read. */
+/** Aborts a run that needs a key listing (a page of `SCAN` results). The operation restarts once the listing has been read. */
 export class ListingWanted extends Error {
   readonly query: KeyQuery;
 
@@ -157,7 +157,7 @@ export class OperationCells implements OperationOfCells {
   beside(name: Buffer, database: number): KeyCell {
     const { server, way, keys } = this.#operation;
     if (way === 'look') return new KeyCell(undefined, this, { name, database });
-    // Without Paxos, a multi-key operation declares all its keys up front. If it declared only one, `name` has not been read from the
+    // An operation that does not use Paxos can access only its declared keys. If it declared just one, `name` has not been read from the
     // store.
     if (!this.#isTogether && keys.length < 2) throw new KeyWanted(name);
     const view = database === server.database.index ? server : server.databases.at(database);

@@ -33,7 +33,7 @@ const leftBehind = errorReply(
 const waitedTooLong = errorReply(
   `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on the same keys, and timed out; nothing was changed`,
 );
-/** The period of the timer that advances a busy queue's `ageMs`. The timer saves a clock read for each command. */
+/** The period of the timer that advances a busy queue's `ageMs`. Using a timer avoids reading the clock for each command. */
 const tickMs = 1_000;
 
 /** For each database, its queues by name. */
@@ -44,7 +44,7 @@ export function isBusy(server: ServerView, queue: string): boolean {
   return queuesOf.get(server)?.has(queue) === true;
 }
 
-/** Queues an update. All updates that are in the queue when a batch is evaluated run together in that batch. */
+/** Queues an update. It runs in a batch with the other updates that are waiting in the same queue. */
 export function changeInQueue(
   session: Session,
   name: string,
@@ -78,8 +78,8 @@ class Queue {
   }
 
   /**
-   * Drains the queue, then removes it from `queues`. The last check for requests and the removal happen in the same tick, because a request
-   * that arrived between them would never run.
+   * Drains the queue, then removes it from `queues`. The last check for requests and the removal must happen synchronously. A request that
+   * arrived between these two steps would never run.
    */
   async run(queues: RenewedMap<string, Queue>, name: string): Promise<void> {
     queues.set(name, this);
@@ -137,8 +137,8 @@ class Queue {
     }
     const failed = waiting.splice(0, this.#sessions.length);
     this.#sessions = [];
-    // The batch may have failed because of one request, whose script was aborted, which exceeded a limit, or whose user lost a permission.
-    // In that case, retry each request separately.
+    // A single request may have failed the whole batch: its script was aborted, it exceeded a limit, or its user lost a permission. In that
+    // case, retry each request separately.
     const mayBeOfOne = failed.length > 1 && !isTemporary(answer) && !answer.text.startsWith('UNKNOWN ');
     for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
   }
@@ -148,8 +148,8 @@ class Queue {
     if (sessions.length > 0 && this.#server.wallNow() > this.#joinUntilMs) return;
     const isBegun = sessions.length > 0;
     for (const { session } of this.waiting.slice(sessions.length)) {
-      // After this process has stalled (been frozen), a new batch is delayed until the node has detected which connections closed during
-      // the stall. A request that joined a running batch would bypass that check.
+      // After this process has stalled (been frozen), a new batch waits until the node knows which connections closed during the stall. A
+      // request must not bypass that check by joining a running batch.
       const { sentAfterStalls } = session;
       if (isBegun && this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
       sessions.push(session);

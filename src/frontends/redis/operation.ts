@@ -1,7 +1,7 @@
 /**
  * An operation: a unit of work on some keys, such as a command, a script, a transaction or a batch of these. Each key is accessed through a
- * cell (`KeyCell`), a mutable in-memory copy of its value. An operation runs on behalf of zero or more clients. Once it has taken effect,
- * it records its writes in the clients' sessions, raises its keyspace events and sends its pub/sub messages.
+ * cell (`KeyCell`), a mutable in-memory copy of its value. An operation runs on behalf of zero or more clients. Once an operation has taken
+ * effect, it records its writes in the clients' sessions, raises its keyspace events and sends its pub/sub messages.
  *
  * The work may run several times, each time on fresh cells (`operation-cells.ts`), and only the last run takes effect.
  */
@@ -46,7 +46,7 @@ export interface WantedOperation<Answer = Reply> extends Pick<
   readonly work: Repeated<Answer>;
   /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
   readonly join?: (() => void) | undefined;
-  /** The key listings that the work has requested so far. */
+  /** The key listings (pages of `SCAN` results) that the work has requested so far. */
   readonly listings?: ReadonlyMap<string, KeyListing>;
   /** The tracing span; by default the span of the running command. */
   readonly span?: Span | undefined;
@@ -55,8 +55,8 @@ export interface WantedOperation<Answer = Reply> extends Pick<
 const noKey = Buffer.alloc(0);
 
 /**
- * Runs an operation. It is skipped if it has clients and all of them have disconnected. Rejects with `KeyWanted` if the work accesses a key
- * that was not declared and cannot be read on demand.
+ * Runs an operation. An operation that has clients is skipped if all of them have disconnected. Rejects with `KeyWanted` if the work
+ * accesses an undeclared key that cannot be read on demand.
  */
 export async function runOperation<Answer>(
   server: ServerView,
@@ -102,7 +102,7 @@ async function runWithListing<Answer>(
 }
 
 const tooManyListings = errorReply(
-  `ERR a script may list ${listingsMax} pages of keys at most; nothing was changed. Return the cursor from the script, and continue in another call`,
+  `ERR a script may list at most ${listingsMax} pages of keys; nothing was changed. Return the cursor from the script, and continue in another call`,
 );
 
 type OperationDecision<Answer> = DecisionOnKeys<Answer | ErrorReply | ListingWanted>;
@@ -206,8 +206,8 @@ interface Written {
 }
 
 /**
- * Runs the parts of an operation, such as the commands of a transaction, in order. If a part throws, the error becomes its reply, but a
- * `StoppedOperation` aborts all parts. `afterEach` decides whether to continue, pause or stop.
+ * Runs the parts of an operation, such as the commands of a transaction, in order. If a part throws, the error becomes that part's reply. A
+ * `StoppedOperation`, however, aborts all parts. `afterEach` decides whether to continue, pause or stop.
  */
 export function* runInOrder<Part>(
   parts: readonly Part[],

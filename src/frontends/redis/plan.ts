@@ -1,5 +1,5 @@
 /**
- * Decides how a command call will run, before the store is accessed. It can be a read, a plain write, an atomic update under consensus, a
+ * Decides how a command call will run, before the store is accessed. The call can run as a read, a plain write, an atomic Paxos update, a
  * blocking wait, or a request to another region. This is the only place that makes the choice. `run-call.ts` executes the plan.
  *
  * Plain reads and writes use quorums, without Paxos. A key group is a set of keys, such as those with one {hash tag}, that are replicated
@@ -32,7 +32,10 @@ export type Plan =
 export interface OperationPlan {
   readonly kind: Way;
   readonly keys: readonly Buffer[];
-  /** The name of the queue to use (`operation-queues.ts`). Queued updates run as one batch. A read joins the queue only if it is busy. */
+  /**
+   * The name of the queue to use (`operation-queues.ts`). Queued updates run as one batch. A read is queued only if the queue has updates
+   * in flight.
+   */
   readonly queue?: string | undefined;
 }
 
@@ -87,13 +90,13 @@ function wayOfKey(session: Session, call: Call, key: Buffer): Way | undefined {
   if (deletes !== undefined && session.areGrouped([key])) return undefined;
   const isUnagreed = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
   if (isUnagreed) return 'plain delete';
-  // If the key is already under consensus, deleting it takes a Paxos round anyway. A plain delete would only add the round trip of its
-  // initial read.
+  // If the key is already managed by Paxos, deleting it takes a Paxos round anyway. A plain delete reads the key first, so it would only
+  // add a round trip.
   if (deletes === 'plainly' && session.node.isUnderConsensus(session.storedKeyOf(key))) return undefined;
   return plainWayOf(call);
 }
 
-/** Plans an operation that may access undeclared keys. A read of one key outside any key group is first tried as a plain read. */
+/** Plans an operation that may access undeclared keys. A read of a single ungrouped key is first tried as a plain read. */
 export function operationOn(
   session: Session,
   keys: readonly Buffer[],
@@ -132,8 +135,8 @@ export function planOfTransaction(
     keys.length === 0 ? onKeys.length > 1 && session.node.supportsTransactions : session.areTogether(keys);
   const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
   if (isOneOperation && !(areCostly && isPlain) && areTogether) {
-    // Do not batch a transaction that uses `WATCH`. It compares the versions from before the batch, so it would miss changes by other
-    // clients in the same batch.
+    // Do not batch a transaction that uses `WATCH`. The check of the watched keys sees their versions from before the batch, so it would
+    // miss changes by other clients in the same batch.
     const [key] = !isWatching && !isReading && session.areGrouped(keys) ? keys : [];
     const group = key && session.node.groupOf(session.storedKeyOf(key));
     return {

@@ -28,14 +28,14 @@ export interface RedisLimits extends RequestLimits {
 }
 
 /**
- * The CPU time slice for one batch of queued updates. It is short because the node does nothing else meanwhile, and the batch's Paxos round
- * must finish within two seconds.
+ * The CPU time slice for one batch of queued updates. It is short for two reasons: the node does nothing else meanwhile, and the batch's
+ * Paxos round must finish within two seconds.
  */
 export const batchCpuMsMax = 50;
 
 /**
- * How long after its start a batch of updates still accepts new requests. It is limited because all requests in a batch share the deadline
- * of the first.
+ * How long a running batch of updates keeps accepting new requests. The time is limited because all requests in a batch share the first
+ * request's deadline.
  */
 export const joinMsMax = 500;
 

@@ -30,8 +30,8 @@ export type Reply =
   /** A successful read, as the store returned it. Its value is sent as a bulk string. */
   | FoundOutcome
   /**
-   * Text that is sent as a bulk string, in UTF-8 by default. With `latin1`, each character is one byte; collections hold their elements in
-   * this form.
+   * Text that is sent as a bulk string, in UTF-8 by default. With `latin1`, each character is one byte. Collections store their elements as
+   * `latin1` strings.
    */
   | { readonly kind: 'text'; readonly text: string; readonly encoding?: 'latin1' }
   | { readonly kind: 'null' }
@@ -87,7 +87,7 @@ export function wrongType(): CommandError {
   return new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value');
 }
 
-/** The error for keys that cannot be updated in one atomic operation. The message starts with the same text as in Redis Cluster. */
+/** The error for keys that cannot be updated in one atomic operation. The message starts with Redis Cluster's `CROSSSLOT` text. */
 export function crossSlot(reason: string): CommandError {
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${reason}`);
 }

@@ -1,4 +1,4 @@
-/** Executes the plan of a call (`plan.ts`): locally or in another region, as one operation or as one operation per key. */
+/** Executes the plan (`plan.ts`) of a command call. The call runs locally or in another region, either as one operation or split by key. */
 
 import type { MaybeParts } from '../../core/parts.ts';
 import { runKeyByKey, runPlainly } from './by-key.ts';
@@ -27,8 +27,7 @@ export function runCall(session: Session, call: Call, when?: 'at once'): Reply |
 }
 
 /**
- * A variant of `runCall` for a call that is part of a larger request: it never blocks, and returns an error as its reply instead of
- * throwing.
+ * Like `runCall`, for a call that is part of a larger request. It never blocks, and it returns errors as replies instead of throwing them.
  */
 export async function runAmongOthers(session: Session, call: Call): Promise<Reply> {
   try {
@@ -60,7 +59,7 @@ function follow(session: Session, call: Call, plan: Plan): Reply | Promise<Reply
   }
 }
 
-/** Runs a call or a transaction as one operation. If the work accesses an undeclared key, it restarts with that key added. */
+/** Runs a call or a transaction as one operation. If `work` accesses an undeclared key, the operation restarts with that key added. */
 export function runPlanned(session: Session, plan: OperationPlan, work: Repeated): Promise<Reply> {
   const { kind: way, keys, queue } = plan;
   const { server } = session;

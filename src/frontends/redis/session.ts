@@ -41,8 +41,8 @@ import type { RequestMemory } from '../recent/request-memory.ts';
 import type { Want } from './blocking/take-request.ts';
 
 /**
- * The server state that commands can access, scoped to one database. Its plain reads and writes return or store one value per key, even for
- * keys with siblings.
+ * The server state that commands can access, scoped to one database. Plain reads and writes through this view return or store one value per
+ * key, even for keys with siblings.
  */
 export interface ServerView extends Store, KeyFollowers {
   readonly database: Database;
@@ -56,8 +56,8 @@ export interface ServerView extends Store, KeyFollowers {
   /** Whether `FLUSHALL` is allowed. */
   readonly mayFlush: boolean;
   /**
-   * How to handle a transaction that has only reads and plain writes, if its keys are not in one key group. It runs atomically (`all`),
-   * runs as separate commands (`batch`), or is rejected (`one-key`).
+   * How to handle a transaction whose keys are not in one key group, if it consists only of reads and plain writes. The transaction runs
+   * atomically (`all`), runs as separate commands (`batch`), or is rejected (`one-key`).
    */
   readonly transactions: 'all' | 'batch' | 'one-key';
   /** All nodes of the cluster, for clients in cluster mode. */
@@ -180,16 +180,16 @@ export class Session implements WaitingClient {
   /** Whether the client has closed its side of the connection. If so, its queued requests may be skipped. */
   isGone = false;
   /**
-   * The number of stalls (periods in which this process was frozen) that are known to have ended before the client sent its latest input.
-   * The connection keeps it up to date.
+   * The number of process stalls (freezes) known to have ended before the client's latest input was sent. The connection updates this
+   * count.
    */
   sentAfterStalls: number | undefined = undefined;
   readonly isFarAway: boolean;
-  /** For a client of another region, the id of the version that it wrote to each stored key. Undefined for a local client. */
+  /** For a client in another region, the version id that the client wrote to each stored key. Undefined for a local client. */
   readonly changed: Map<string, Dot> | undefined;
   /**
-   * Whether reads, like writes, are forwarded to the home region of their keys (the region that executes their writes). `READWRITE` enables
-   * it.
+   * Whether reads are forwarded to their keys' home region, as writes are. The home region is the one that executes a key's writes.
+   * `READWRITE` sets this flag.
    */
   readsHome = false;
   lastCommand = '';
@@ -216,7 +216,7 @@ export class Session implements WaitingClient {
     return this.address.replace(/:\d+$/, '');
   }
 
-  /** A display name for the client: its name, user, library or address, whichever is set first. */
+  /** A display name for the client: its name or, failing that, its user, library or address. */
   get label(): string {
     const user = this.user?.isForStrangers === false ? this.user.name : '';
     return this.name || user || this.libraryName || this.address;
@@ -227,7 +227,7 @@ export class Session implements WaitingClient {
     return `${this.host} ${this.libraryName} ${this.libraryVersion}`;
   }
 
-  /** Whether the client is a subscriber or runs `MONITOR`, and is therefore expected to stay silent. */
+  /** Whether the client is a subscriber or runs `MONITOR`. Such a client is not expected to send requests. */
   get isListening(): boolean {
     return this.subscriptions.total > 0 || this.server.monitors.has(this);
   }

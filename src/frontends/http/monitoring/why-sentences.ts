@@ -26,7 +26,7 @@ export interface WhyFields {
   readonly hints: readonly {
     readonly target: string;
     readonly newest: boolean;
-    /** Present if the key has siblings (concurrent values). Such a hint always holds a sibling that its target lacks. */
+    /** Present if the key has siblings (concurrent values). In that case, the hint always holds a sibling that the target node lacks. */
     readonly siblings?: readonly object[] | undefined;
   }[];
 }
@@ -49,7 +49,7 @@ function verdictOfCopies({ level, newest, nodes, hints }: WhyFields): string {
   const remedy =
     silent.length === 0
       ? 'No node has an intact copy: write the key again, or delete it.'
-      : `Any intact copy is on a node that did not answer. Start ${silent.join(' and ')}.`;
+      : `If an intact copy exists, it is on a node that did not answer. Start ${silent.join(' and ')}.`;
   return lacking
     .map((node) => {
       const isHinted = hints.some(

@@ -126,8 +126,8 @@ function operationOf(
 }
 
 /**
- * Builds the responses of a route. Generated clients use a response's first media type, so the default type (sent if there is no `Accept`
- * header) is listed first.
+ * Builds the responses of a route. The default media type, which is sent if the request has no `Accept` header, is listed first, because
+ * generated clients use the first type.
  */
 function responsesOf(path: string, { answer, status = 200, others = {}, isProbe }: Description): object {
   const isForRedis = isRedisPath(path);
@@ -205,7 +205,7 @@ function parametersOf(place: 'query' | 'header', schema: z.ZodObject | undefined
   });
 }
 
-/** Converts a Zod schema's input type to JSON Schema. Checks that JSON Schema cannot express are omitted. */
+/** Converts a Zod schema's input type to JSON Schema. Omits any validation that JSON Schema cannot express. */
 function jsonSchemaOf(schema: z.ZodType): Record<string, unknown> {
   const { $schema: _, ...type } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' });
   return type;

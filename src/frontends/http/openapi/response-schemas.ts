@@ -19,7 +19,7 @@ const wishSchema = z
 
 const memberSchema = z.object({
   id: z.string(),
-  /** The id of the member's node. It differs from `id` only if the member is one of the node's workers. */
+  /** The id of the member's node. It differs from `id` only if the member is one of several workers on that node. */
   node: z.string(),
   clients: z.string(),
   zone: z.string(),
@@ -33,8 +33,8 @@ const memberSchema = z.object({
   to_fetch: z.number(),
   gains: z.number(),
   /**
-   * The member's release (`program`) and the highest compatibility level that it supports (`speaks`). Null if unknown, for example if it is
-   * down.
+   * The member's release (`program`) and the highest compatibility level that it supports (`speaks`). Both are null if unknown, for example
+   * while the member is down.
    */
   program: z.string().nullable().default(null),
   speaks: z.number().nullable().default(null),
@@ -61,8 +61,8 @@ const settingsFields = {
   /** Key prefixes that have their own home region. */
   homes: z.array(z.object({ prefix: z.string(), home: z.string(), is_open: z.boolean() })).default([]),
   /**
-   * Key groups whose migration is unfinished. A group's keys share one record, but keys written before the group was created may still be
-   * stored separately.
+   * Key groups whose migration is unfinished. A key group stores all its keys in one record. Keys written before the group was created may
+   * still be stored separately.
    */
   groups_taking_in: z.array(z.string()).default([]),
 };

@@ -38,7 +38,7 @@ import {
   peersSchema,
 } from '../monitoring/status-summary.ts';
 
-/** A replication lag measurement; null until a region has reported it. */
+/** A measure of replication lag; null until the region has reported it. */
 const figure = z.number().nullable();
 const regionsSchema = z.object({
   here: z.string().nullable(),

@@ -61,7 +61,7 @@ const conditions = z.object({
   'If-None-Match': text.describe('set to * to write only if the key does not exist'),
   'X-Causal-Context': text.describe('the causal context or ETag of the version that this write replaces'),
   'X-Retry-Of': text.describe(
-    'copied from a reply with an unknown outcome, so that the retry applies at most once',
+    'copy this header from a reply with an unknown outcome, so that the retried write is applied at most once',
   ),
   'X-Counts-Until': text.describe('a deadline in milliseconds since 1970, after which the write is refused'),
 });
@@ -83,7 +83,9 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
       headers: z.object({
         'If-None-Match': text.describe('return 304 if this ETag is still current'),
         'If-Match': text.describe('return 412 unless this ETag is current'),
-        Prefer: text.describe('wait=2 waits up to 2 seconds for a change before it returns 304 or 404'),
+        Prefer: text.describe(
+          'with wait=2, the node waits up to 2 seconds for a change before returning 304 or 404',
+        ),
         Range: text.describe('items=0- reads a large collection in parts'),
       }),
       answer: anything,
@@ -232,7 +234,7 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'GET /cluster': { summary: 'The members and their status.' },
   'GET /cluster/plan': { summary: 'The partitions that the staged membership changes would move.' },
   'POST /cluster/members': {
-    summary: 'Adds members, which own no partitions until a plan is applied.',
+    summary: 'Adds members. They own no partitions until a plan is applied.',
     status: 202,
   },
   'POST /cluster/wishes': {
@@ -260,7 +262,7 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
     answer: page,
   },
   'GET /debug/why': {
-    summary: 'The copy of a key on each node, and how it arrived.',
+    summary: 'Each node’s copy of a key, and how that copy arrived.',
     query: key,
   },
   'GET /debug/ring': { summary: 'The partitions per node, and the replicas of a given key.', query: key },
@@ -294,7 +296,7 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
     status: 204,
   },
   'POST /debug/backup/moment': {
-    summary: 'Makes the backup copies of all nodes end at the same point in time.',
+    summary: 'Coordinates a consistent cut, so that all nodes back up the same point in time.',
     query: z.object({ hold_ms: text }),
   },
   'POST /debug/backup/done': {

@@ -53,7 +53,7 @@ test('a script that lists keys endlessly is stopped, and changes nothing', async
   const endless = "redis.call('SET', KEYS[1], 1) for n = 1, 1e9 do redis.call('KEYS', n) end";
   assert.match(
     String(valueOfReply(await harness.ask('EVAL', endless, '1', 'k'))),
-    /^-ERR a script may list 100 pages/,
+    /^-ERR a script may list at most 100 pages/,
   );
   assert.equal(await harness.ask('EXISTS', 'k'), ':0\r\n');
 });
