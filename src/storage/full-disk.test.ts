@@ -218,6 +218,53 @@ describe('a full disk of constant size', () => {
   });
 });
 
+describe('writes that arrive together and exceed a segment', () => {
+  const arrivals = {
+    singly: (store: LogStore, records: StoredRecord[]) =>
+      Promise.all(records.map((each) => store.merge(each))),
+    'as one run': (store: LogStore, records: StoredRecord[]) =>
+      store.mergeRun(runOf(records, crc32), 'handoff'),
+  };
+  for (const [how, merge] of Object.entries(arrivals)) {
+    test(`are reclaimed on a full disk if they arrived ${how}`, async () => {
+      const full = new FullDisk();
+      const store = await full.open();
+      const values = Array.from({ length: 200 }, (_, number) => valueOf(number));
+      await merge(store, values);
+      await fill(store, values.length);
+      for (let number = 0; number < values.length; number += 2) {
+        await store.merge(deleteOf(number));
+        if (number % 20 === 0) await full.beat(store);
+      }
+      await full.beat(store, 5);
+      assert.equal(store.status().state, 'open', store.status().reason);
+      await assertHeld(store, ...values.filter((_, number) => number % 2 === 1));
+    });
+  }
+
+  test('leave no segment beyond its size if they are the pages of one version', async () => {
+    const full = new FullDisk();
+    const store = await full.open();
+    assert.ok(!((await treeOf(store, { entries: 1_000, wallMs: 1_000 })) instanceof StoreError));
+    const files = await full.disk.list('log');
+    const segments = files.filter(({ name }) => name.endsWith('.seg'));
+    const sizes = await Promise.all(
+      segments.map(async ({ name }) => await (await full.disk.open(`log/${name}`, 'read')).size()),
+    );
+    assert.ok(sizes.length > 2 && Math.max(...sizes) <= small.segmentBytesMax, sizes.join());
+  });
+
+  test('store no version whose pages the disk has refused', async () => {
+    const full = new FullDisk();
+    const store = await full.open();
+    // The last pages and the version would fit, but not a whole segment of pages.
+    full.disk.capacityBytes = full.disk.usedBytes + small.segmentBytesMax - 1_000;
+    const outcome = await treeOf(store, { entries: 1_000, wallMs: 1_000 });
+    assert.ok(outcome instanceof StoreError && outcome.code === 'DISK_FULL');
+    assert.equal(store.status().keys, 0);
+  });
+});
+
 /** Merges a list with this many entries, all of whose pages are new. */
 async function treeOf(
   store: LogStore,

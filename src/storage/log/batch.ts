@@ -58,6 +58,10 @@ export class Batch<Entry = unknown, Rows = unknown> {
   #lastArrival: number | undefined;
   /** Number of batches with small entries that have overtaken this batch since its first entry. */
   overtakenBy = 0;
+  /** An earlier batch with B+tree pages that this batch's versions need. If that batch is refused, this one must be refused too. */
+  needs: Pick<Batch, 'refusal'> | undefined = undefined;
+  /** Why the batch was not written, once it has settled. */
+  refusal: Error | undefined = undefined;
 
   constructor(options: { readonly checksum: Checksum; readonly buffer: Uint8Array }) {
     this.#checksum = options.checksum;
@@ -89,10 +93,9 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   /** Whether the batch has space for another entry of this length. */
-  hasRoomFor(length: number): boolean {
+  hasRoomFor(length: number, bytesMax: number): boolean {
     return (
-      this.#count === 0 ||
-      (this.#count < storageLimits.batchEntriesMax && this.bytes + length <= limits.batchBytesMax)
+      this.#count === 0 || (this.#count < storageLimits.batchEntriesMax && this.bytes + length <= bytesMax)
     );
   }
 
@@ -188,6 +191,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   settle(error: Error | undefined): void {
+    this.refusal = error;
     for (const waiter of this.#settled.splice(0)) waiter(error);
   }
 
@@ -200,22 +204,39 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 }
 
+export interface RunOverflow<Entry, Rows> {
+  readonly bytesMax: number;
+  readonly batchAfter: (full: Batch<Entry, Rows>) => Batch<Entry, Rows>;
+}
+
 /**
- * Copies the chosen entries of a run into a batch. Neighbours are copied together.
+ * Copies the chosen entries of a run into a batch, or into several if they exceed a segment. Neighbours are copied together.
  *
  * The position of an entry is known before it is copied, because no other entry is appended meanwhile.
  */
 export class RunCopy<Entry = unknown, Rows = unknown> {
-  readonly batch: Batch<Entry, Rows>;
+  /** The batch that takes the next record. */
+  batch: Batch<Entry, Rows>;
   readonly #run: EntryRun;
+  readonly #overflow: RunOverflow<Entry, Rows>;
   /** The range of entries that are chosen but not copied yet. */
   #start = 0;
   #end = 0;
   #count = 0;
 
-  constructor(batch: Batch<Entry, Rows>, run: EntryRun) {
+  constructor(batch: Batch<Entry, Rows>, run: EntryRun, overflow: RunOverflow<Entry, Rows>) {
     this.batch = batch;
     this.#run = run;
+    this.#overflow = overflow;
+  }
+
+  /** Continues in another batch if this one has no space for the record. Must be called before `take`. */
+  makeRoomFor(record: StoredRecord, nameLength = 0): void {
+    const chosenBytes = this.#count === 0 ? 0 : this.#end - this.#start;
+    const bytes = this.batch.bytes + chosenBytes + entryHeaderBytes + nameLength + record.length;
+    if (bytes <= this.#overflow.bytesMax || this.batch.count + this.#count === 0) return;
+    this.close();
+    this.batch = this.#overflow.batchAfter(this.batch);
   }
 
   /**

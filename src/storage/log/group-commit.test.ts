@@ -253,6 +253,7 @@ describe('group commit', () => {
       clock: testClock,
       checksum: () => 0,
       syncsEach: true,
+      segmentBytesMax: storageLimits.segmentBytesDefault,
       write: async () => {
         await gate.promise;
         return { segment, offset: 0 };

@@ -17,11 +17,12 @@ import type { Checksum } from '../../core/crc32.ts';
 import { Durations } from '../../core/durations.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import { StoreError } from '../../core/errors.ts';
+import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { Batch, BatchBuffers, RunCopy } from './batch.ts';
 import type { BatchPlace } from './segment.ts';
-import { batchHeaderBytes } from './segment-format.ts';
+import { batchHeaderBytes, segmentHeaderBytes } from './segment-format.ts';
 import { SlowCommits } from './slow-commits.ts';
 
 /** Weight of the latest write in the moving mean, as in TCP's round-trip estimate (RFC 6298). */
@@ -32,6 +33,8 @@ export interface GroupCommitOptions<Entry, Rows> {
   readonly checksum: Checksum;
   /** Whether each batch is fsynced. Without fsyncs, waiting for more writes gains nothing. */
   readonly syncsEach: boolean;
+  /** A batch of several entries always fits into a segment. On a full disk, compaction has only that much space for its live entries. */
+  readonly segmentBytesMax: number;
   /** Writes a batch, or rejects with a `StoreError`. */
   readonly write: (batch: Batch<Entry, Rows>) => Promise<BatchPlace>;
   /** Makes a batch visible and answers its callers. */
@@ -44,6 +47,8 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   /** How long each batch took to be written. */
   readonly durations = new Durations();
   readonly #options: GroupCommitOptions<Entry, Rows>;
+  /** The space for batches in an empty segment. */
+  readonly #segmentRoom: number;
   readonly #buffers = new BatchBuffers();
   /** Batches whose write has not begun, and work to do between them. */
   readonly #queue: (Batch<Entry, Rows> | (() => Promise<void>))[] = [];
@@ -57,6 +62,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
 
   constructor(options: GroupCommitOptions<Entry, Rows>) {
     this.#options = options;
+    this.#segmentRoom = options.segmentBytesMax - segmentHeaderBytes;
   }
 
   /** Starts a new arrival: entries appended until the next call belong together. */
@@ -86,17 +92,25 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   /**
    * Appends those entries of `run` that `choose` selects. They go into the last batch, so that they overtake no queued entry. Throws
    * `OVERLOADED` like `append`. Returns false, and does nothing, if the last batch is large and small entries should overtake it. A run
-   * with B+tree pages is always appended, so that pages stay in one batch with the versions that need them.
+   * with B+tree pages is always appended, so that no version is stored without the pages that it needs.
    */
   appendRun(run: EntryRun, choose: (copy: RunCopy<Entry, Rows>) => void): boolean {
     const bytes = run.end - run.start;
     this.#checkRoom(bytes);
     if (run.pages === undefined && this.#firstPassable() < this.#queue.length) return false;
-    const batch = this.#batchFor(bytes, 'staged');
-    const before = batch.bytes;
-    const copy = new RunCopy(batch, run);
+    const first = this.#batchFor(bytes, 'staged');
+    let before = first.bytes;
+    const batchAfter = (full: Batch<Entry, Rows>): Batch<Entry, Rows> => {
+      this.#noteAppended(full, before);
+      const next = this.#insertBatch(this.#queue.length);
+      if (run.pages !== undefined) next.needs = full;
+      before = next.bytes;
+      return next;
+    };
+    const copy = new RunCopy(first, run, { bytesMax: this.#segmentRoom, batchAfter });
     choose(copy);
     copy.close();
+    const { batch } = copy;
     if (batch.count > 0) {
       this.#noteAppended(batch, before);
     } else {
@@ -153,8 +167,13 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
       follows === 'nothing' && length <= storageLimits.batchCopyBytesMax
         ? this.#firstPassable()
         : this.#queue.length;
+    const bytesMax = Math.min(limits.batchBytesMax, this.#segmentRoom);
     const before = at === 0 ? undefined : this.#queue[at - 1];
-    if (before instanceof Batch && before.hasRoomFor(length)) return before;
+    if (before instanceof Batch && before.hasRoomFor(length, bytesMax)) return before;
+    return this.#insertBatch(at);
+  }
+
+  #insertBatch(at: number): Batch<Entry, Rows> {
     const batch = new Batch<Entry, Rows>({ checksum: this.#options.checksum, buffer: this.#buffers.take() });
     for (const passed of this.#queue.slice(at)) if (passed instanceof Batch) passed.overtakenBy++;
     this.#queue.splice(at, 0, batch);
@@ -198,6 +217,8 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
 
   #commit(batch: Batch<Entry, Rows>): void {
     this.#slowCommits.begin(this.#options.clock.monotonicNow());
+    const refusal = batch.needs?.refusal;
+    if (refusal !== undefined) return this.#onRefused(batch, refusal);
     this.#options.write(batch).then(
       (place) => this.#onWritten(batch, place),
       (error: unknown) => this.#onRefused(batch, error),

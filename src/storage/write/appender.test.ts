@@ -26,6 +26,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
     clock: testClock,
     checksum: crc32,
     syncsEach: true,
+    segmentBytesMax: 2 ** 20,
     write: () => Promise.reject(new StoreError('DISK_FULL', 'no space')),
     onDurable: () => undefined,
     onRefused: (batch, error) => appender.refuse(batch, error),
