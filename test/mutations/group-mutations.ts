@@ -5,6 +5,7 @@ import type { Mutation } from './mutation.ts';
 const grouped = 'src/replica/groups/grouped-keys.test.ts';
 const siblings = 'src/replica/groups/groups-and-siblings.test.ts';
 const outside = 'src/replica/groups/outside-keys.test.ts';
+const hinted = 'src/replica/groups/hinted-writes.test.ts';
 const begin = 'src/replica/groups/groups-begin.test.ts';
 
 export const groupMutations: readonly Mutation[] = [
@@ -119,7 +120,7 @@ export const groupMutations: readonly Mutation[] = [
     file: 'src/replica/groups/outside-keys.ts',
     find: 'if (ends(change) && tree.placeOf(key).mayBeOutside) this.#doubt(key, true);',
     replace: '',
-    tests: [grouped],
+    tests: [grouped, hinted],
   },
   {
     name: 'groups-mark-stays',
@@ -127,15 +128,15 @@ export const groupMutations: readonly Mutation[] = [
     file: 'src/replica/groups/outside-keys.ts',
     find: 'this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside',
     replace: 'this.#isOpen(key, false) && tree.placeOf(key).mayBeOutside',
-    tests: ['src/replica/repair/replay-writes.test.ts'],
+    tests: [hinted],
   },
   {
     name: 'groups-deletes-last',
     guarantee: 'a write from before a group that arrives late does not undo a delete',
     file: 'src/replica/groups/outside-keys.ts',
-    find: "(first.kind === 'missing' && !ends)",
+    find: "(first.kind === 'missing' && !isFinal)",
     replace: "first.kind === 'missing'",
-    tests: [begin],
+    tests: [hinted],
   },
   {
     name: 'groups-one-takes-in',

@@ -3,6 +3,7 @@
 import type { Mutation } from './mutation.ts';
 
 const ofReplay = ['src/replica/repair/replay-writes.test.ts'];
+const ofGroups = ['src/replica/groups/hinted-writes.test.ts'];
 const ofDeletes = ['src/replica/caches/deleted-keys.test.ts'];
 const replay = 'src/replica/repair/replay-writes.ts';
 const lateWrite = 'src/core/consensus/late-write.ts';
@@ -129,7 +130,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     file: 'src/replica/groups/node-groups.ts',
     find: 'return group === undefined ? Promise',
     replace: 'return group === undefined || write.length > 0 ? Promise',
-    tests: ofReplay,
+    tests: ofGroups,
   },
   {
     name: 'move-keeps-time-outside',
@@ -138,15 +139,95 @@ export const lateWriteMutations: readonly Mutation[] = [
     file: 'src/replica/groups/outside-keys.ts',
     find: "{ kind: 'delete', written };",
     replace: "{ kind: 'delete' };",
-    tests: ofReplay,
+    tests: ofGroups,
   },
   {
     name: 'move-keeps-time-inside',
     guarantee: 'a late write wins over a moved value that was rewritten before',
     file: 'src/replica/groups/outside-keys.ts',
-    find: 'trees: place.copied }, dot, written);',
+    find: 'trees: place.copied }, dot, times);',
     replace: 'trees: place.copied }, dot);',
-    tests: ofReplay,
+    tests: ofGroups,
+  },
+  {
+    name: 'late-failed-write-supersedes-nothing',
+    guarantee: 'a write in a group that never takes effect does not supersede a late write',
+    file: 'src/replica/groups/outside-keys.ts',
+    find: 'ends && !this.#options.records.storesWriteTimes()',
+    replace: 'ends',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-keeps-deletes',
+    guarantee: 'a late write does not undo a later delete in a group',
+    file: 'src/replica/groups/group-tree.ts',
+    find: 'this.#keepsWriteTimes ? entryOf(key, tombstone, dot, flags, times) : undefined',
+    replace: 'undefined',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-outlives-its-keys',
+    guarantee: 'a late write does not replace a later value that has expired in a group',
+    file: 'src/replica/groups/group-tree.ts',
+    find: 'this.#keepsWriteTimes || tree.expiresAtMs',
+    replace: 'tree.expiresAtMs',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-keeps-value-time',
+    guarantee: 'a late delete wins over later expiry updates in a group',
+    file: 'src/replica/groups/group-tree.ts',
+    find: 'valueWritten: times.valueWritten ?? times.written };',
+    replace: 'valueWritten: undefined };',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-renewal-is-no-write',
+    guarantee: 'a late write wins over the renewal of a cached value in a group',
+    file: 'src/replica/groups/group-tree.ts',
+    find: 'return isRenewal ? times : undefined;',
+    replace: 'return undefined;',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-name-has-an-entry',
+    guarantee: 'a late write of the key with a group’s name wins over writes of other keys',
+    file: 'src/replica/groups/group-tree.ts',
+    find: '? ofRecord && entryOf(record, tombstone,',
+    replace: '? undefined && entryOf(record, tombstone,',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-name-keeps-time',
+    guarantee: 'a late write of the key with a group’s name loses to a delete from before the group',
+    file: 'src/replica/groups/grouped-keys.ts',
+    find: 'records.writeTimesOf?.(group) ?? neverWritten',
+    replace: 'neverWritten',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-survives-its-name',
+    guarantee: 'a prepare never takes a plain write of a group’s name in place of the group',
+    file: 'src/replica/consensus/paxos-phases.ts',
+    find: 'holdsGroup(agreed)',
+    replace: 'false',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-survives-the-fast-path',
+    guarantee: 'the fast path never builds a group on a plain write of its name',
+    file: 'src/replica/consensus/round.ts',
+    find: 'if (held?.agreed === false && groupKeys.has(key)) return undefined;',
+    replace: '',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-replay-leaves-no-copy',
+    guarantee: 'a late write that loses in a group is not left outside of it',
+    file: 'src/replica/groups/outside-keys.ts',
+    find: 'const isCopied = isHere &&',
+    replace: 'const isCopied = false &&',
+    tests: ofGroups,
   },
   {
     name: 'replay-import-yields',

@@ -77,6 +77,15 @@ export function writtenOf(version: VersionWithHistory): HlcTime {
   return history.written ?? (history.repeats ? history.ancestors[0] : undefined) ?? version;
 }
 
+/** The times with which a late write is compared (W4, W5 in docs/internals/consensus.md). */
+export interface WriteTimes extends Pick<TaggedFields, 'valueWritten'> {
+  readonly written: HlcTime;
+}
+
+export function writeTimesOf(version: VersionWithHistory): WriteTimes {
+  return { written: writtenOf(version), valueWritten: version.history?.valueWritten };
+}
+
 /**
  * Builds the history for the successor of `held`. `repeats` is true if the successor is a rewrite. If `held` is unreadable, the result is
  * an empty history that is marked incomplete.

@@ -240,6 +240,10 @@ function apply(
   const areStored = own.every(({ isChanged, isUnreadable }) => !isChanged && !isUnreadable);
   const held = Object.assign(valueOf, {
     versionOf: () => (areStored ? versionOf(own, time.earliestMs) : undefined),
+    writeTimesOf: (key: Uint8Array) => {
+      const record = change.recordOf(key);
+      return record && stateOf(states, record.name).writeTimes;
+    },
   });
   const only = own.length === 1 ? own[0] : undefined;
   const onNothing = only?.isUnreadable === true ? request.decide(() => undefined, time, dot) : undefined;

@@ -15,6 +15,7 @@ import {
   treeAncestorsMax,
   writtenOf,
   type History,
+  type WriteTimes,
 } from '../../core/record/history.ts';
 import { hideFields } from '../../core/record/hidden-fields.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
@@ -143,6 +144,11 @@ export class KeyState {
     return this.#newest === undefined
       ? { wallMs: this.promised.cutoffMs ?? 0, counter: 0 }
       : writtenOf(this.#newest);
+  }
+
+  get writeTimes(): WriteTimes {
+    const valueWritten = this.#isChanged ? this.#valueWritten : this.#newest?.history?.valueWritten;
+    return { written: this.#lastWritten, valueWritten };
   }
 
   /** Whether `change` restores a version older than the last write of the key. Such a change must have no effect. */

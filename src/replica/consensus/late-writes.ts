@@ -6,18 +6,18 @@
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { assert } from '../../core/errors.ts';
+import { holdsGroup } from '../../core/groups/group-record.ts';
 import { compareTimes } from '../../core/hybrid-logical-clock.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
-import { holdsGroup } from '../groups/group-contents.ts';
 import type { Promised } from './paxos-phases.ts';
 import type { NamedKey } from './pending-update.ts';
 
 /** Returns `promised` unchanged if the write is superseded. */
 export function withLateWrite(promised: Promised, late: StoredRecord, checksum: Checksum): Promised {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = promised;
-  // Since the write, the key's record may have become the record of a key group with the same name.
+  // The key's record may now hold a key group with the same name. The write is then replayed inside the group (groups/outside-keys.ts).
   if (isUnreadable || (base !== undefined && holdsGroup(base))) return promised;
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });

@@ -6,6 +6,7 @@
 
 import { countWithin } from '../../core/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
+import { holdsGroup } from '../../core/groups/group-record.ts';
 import { countsOf, OwnerTallies, type Holders } from '../../core/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
@@ -88,6 +89,7 @@ export class PaxosPhases {
     const promises = new OwnerTallies(holders, this.needed.toPrepare);
     const readable = new OwnerTallies(holders, this.needed.toPrepare);
     let newest: StoredRecord | undefined;
+    let agreed: StoredRecord | undefined;
     let intent: StoredRecord | undefined;
     let floorMs = 0;
     let cutoffMs = 0;
@@ -102,6 +104,11 @@ export class PaxosPhases {
           newest = newest === undefined ? held.newest : mergeHeld(newest, held.newest, checksum, siblingKeys);
           if (held.newest.isIntent && (intent === undefined || compareDots(held.newest, intent) > 0))
             intent = held.newest;
+          if (held.newest.agreed && (agreed === undefined || compareDots(held.newest, agreed) > 0))
+            agreed = held.newest;
+          // A replica that missed the creation of a key group may hold a later plain write of the key with the group's name. That write
+          // must not replace the whole group. No quorum can have stored it, so its hint delivers it.
+          if (!newest.agreed && agreed !== undefined && holdsGroup(agreed)) newest = agreed;
         }
         floorMs = Math.max(floorMs, held?.floorMs ?? 0);
         cutoffMs = Math.max(cutoffMs, held?.cutoffMs ?? 0);

@@ -170,7 +170,7 @@ export class Round {
 
   /** The local copies as bases. Undefined if a copy is uncertain, holds siblings, or is an intent that this node can't resolve. */
   #ownCopies(records: readonly NamedKey[], stored: HeldRecords): readonly Part[] | undefined {
-    const { replica } = this.#nodeContext;
+    const { replica, groupKeys } = this.#nodeContext;
     const parts: Part[] = [];
     for (const key of records) {
       const at = parts.length;
@@ -178,6 +178,8 @@ export class Round {
       const newest = held?.isIntent === true ? this.#options.ledgers.known(held) : held;
       if (stored.unsure.has(at) || (held !== undefined && (newest === undefined || holdsSiblings(newest))))
         return undefined;
+      // A plain version may be later than a key group in the same record on other replicas, which only a prepare finds.
+      if (held?.agreed === false && groupKeys.has(key)) return undefined;
       this.#hasIntentCopy ||= held !== newest;
       if (!this.#keepsPlainOut(stored.records[at])) (this.#unguarded ??= []).push(key);
       const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;

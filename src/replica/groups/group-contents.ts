@@ -1,12 +1,14 @@
 /** Reads the keys and values of a key group from a record outside of a running node, such as a record in a backup. */
 
 import { StoreError } from '../../core/errors.ts';
+import { compareTimes } from '../../core/hybrid-logical-clock.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
+import { writtenOf } from '../../core/record/history.ts';
 import type { StoredRecord, Version } from '../../core/record/record.ts';
 import { heldValueOf } from '../consensus/key-state.ts';
 import { withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { GroupTree, groupType } from './group-tree.ts';
+import { GroupTree } from './group-tree.ts';
 
 export interface KeyContent {
   readonly key: Uint8Array;
@@ -15,16 +17,25 @@ export interface KeyContent {
   readonly pages: TreePages | undefined;
 }
 
-/** Whether a record holds the keys of a group. */
-export function holdsGroup(record: StoredRecord): boolean {
-  return record.hasContentType(groupType);
+/** Whether the group in `record` has a value or a tombstone for the key of `outside`, a record of its own, that was written later. */
+export async function supersedesOutside(
+  record: StoredRecord,
+  pages: TreePages,
+  outside: StoredRecord,
+): Promise<boolean> {
+  const read = await withPages(pages, () => treeIn(record, pages).placeOf(outside.key).times);
+  return read?.result !== undefined && compareTimes(read.result.written, writtenOf(outside)) > 0;
+}
+
+function treeIn(record: StoredRecord, pages: TreePages): GroupTree {
+  return GroupTree.of(heldValueOf(record, 0, pages), record.key, pageLimits);
 }
 
 /** Lists all keys, expired ones included. Throws `RECORD_CORRUPT` if a page is missing everywhere. */
 export async function* keysOfGroup(record: StoredRecord, pages: TreePages): AsyncGenerator<KeyContent> {
   for (let after: Uint8Array | undefined; ;) {
     const read = await withPages(pages, () => {
-      const tree = GroupTree.of(heldValueOf(record, 0, pages), record.key, pageLimits);
+      const tree = treeIn(record, pages);
       const listed = tree.keysAfter(after, replicaLimits.groupsReadAtOnce);
       const contents = listed.flatMap(({ key }): KeyContent[] => {
         const held = tree.held(key, 0);

@@ -11,6 +11,7 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { readsAsDeleted } from '../../core/record/record.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { WriteOutcome } from '../requests/request-outcomes.ts';
@@ -69,11 +70,21 @@ async function keysAt(node: NodeApi, limit: number): Promise<string[]> {
     });
     assert.ok(page.kind === 'page');
     assert.ok(page.entries.length <= limit);
-    keys.push(...page.entries.map(({ key }) => decoder.decode(key)));
+    const live = page.entries.filter(({ digest }) => !readsAsDeleted(digest, node.wallNow()));
+    keys.push(...live.map(({ key }) => decoder.decode(key)));
     from = page.next;
     assert.ok(pages++ < 1_000);
   }
   return keys;
+}
+
+/** During a migration, groups also have tombstones. */
+function playedAfterMigration(story: (stage: Stage) => Promise<void>): () => Promise<void> {
+  return played(async (stage) => {
+    const isWhole = (at: number): boolean => stage.node(at).members.settings.wholeGroups.length > 0;
+    assert.ok(await stage.cluster.waitUntil(() => [1, 2, 3].every(isWhole), 60 * second));
+    await story(stage);
+  });
 }
 
 function played(story: (stage: Stage) => Promise<void>): () => Promise<void> {
@@ -403,8 +414,8 @@ test(
   }),
 );
 
-test('a group expires with its last key, and no older value reappears, while the migration is still running', () =>
-  playOnStage({}, async (stage) => {
+test('at level 4, a group expires with its last key, and no older value reappears, while the migration is still running', () =>
+  playOnStage({ foundingLevel: 4, upgrade: 'manual' }, async (stage) => {
     const { node, world, machine } = stage;
     await put(node(1), '{a}1', 'old');
     await beginGroups(stage);
@@ -435,7 +446,7 @@ test(
 
 test(
   'a scan that starts at some key of each group skips empty groups',
-  played(async ({ node }) => {
+  playedAfterMigration(async ({ node }) => {
     for (const name of ['{a}1', '{b}1']) await put(node(1), name, 'x');
     await node(1).delete({ key: bytes('{a}1') });
     const asked: number[] = [];
@@ -448,7 +459,7 @@ test(
 
 test(
   'a scan that only counts gets one entry for a large group',
-  played(async ({ node }) => {
+  playedAfterMigration(async ({ node }) => {
     for (const name of ['{a}1', '{a}2', '{a}3', '{b}1']) await put(node(1), name, 'x');
     const page = await node(2).scan({ from: { high: 0, low: 0 }, limit: 100, countsGroupsAbove: 2 });
     assert.ok(page.kind === 'page');

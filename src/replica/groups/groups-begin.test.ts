@@ -13,6 +13,7 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
+import { readsAsDeleted } from '../../core/record/record.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { ChangeOutcome } from '../requests/change-request.ts';
 import { deleteFor, readFor } from '../requests/client-request.ts';
@@ -51,7 +52,8 @@ async function findAtLast(stage: Stage, keys: readonly string[]): Promise<void> 
   assert.ok(together.kind === 'read' && page.kind === 'page');
   const held = await withPages(together.pages, () => together.held(bytes(first))?.value);
   assert.deepEqual(held?.result, bytes('old'));
-  const listed = new Set(page.entries.map(({ key }) => new TextDecoder().decode(key)));
+  const live = page.entries.filter(({ digest }) => !readsAsDeleted(digest, stage.node(3).wallNow()));
+  const listed = new Set(live.map(({ key }) => new TextDecoder().decode(key)));
   assert.deepEqual(listed, new Set(keys));
   assert.deepEqual(new Set(written.map(({ kind }) => kind)), new Set(['stored']));
   await stage.world.sleep(second);

@@ -7,7 +7,6 @@ import { equalBytes } from '../../core/bytes.ts';
 import type { NodeConfig } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import { pageLimits } from '../../core/pages/page-tree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { hasPassed, type TimeBounds } from '../../core/time-bounds.ts';
@@ -19,7 +18,7 @@ import {
   type KeysToChange,
 } from '../requests/change-request.ts';
 import { problemWithChange, type Refusal } from '../requests/version-check.ts';
-import { GroupTree } from './group-tree.ts';
+import type { GroupTree } from './group-tree.ts';
 import { OutsideDoubts, type OutsideKeys } from './outside-keys.ts';
 
 export const notBegun = {
@@ -31,8 +30,9 @@ export const notBegun = {
 export interface Groups {
   readonly keys: GroupKeys;
   readonly groupOf: (key: Uint8Array) => Uint8Array | undefined;
-  readonly config: () => Pick<NodeConfig, 'valueBytesMax' | 'pageLimits'>;
-  readonly outside: Pick<OutsideKeys, 'takeIn'>;
+  readonly config: () => Pick<NodeConfig, 'valueBytesMax'>;
+  readonly outside: Pick<OutsideKeys, 'takeInForRequest'>;
+  readonly treeOf: (records: KeysToChange, group: Uint8Array) => GroupTree;
 }
 
 /** The answer of a request. For a key in a group it includes the key's own version, which differs from that of the record. */
@@ -202,8 +202,7 @@ export class KeysInRecords {
     this.#trees ??= new Map();
     let tree = this.#trees.get(group);
     if (tree === undefined) {
-      const limits = this.#request.groups.config().pageLimits ?? pageLimits;
-      tree = GroupTree.of(this.#valueOf(group.record), group.record, limits);
+      tree = this.#request.groups.treeOf(this.#valueOf, group.record);
       this.#trees.set(group, tree);
     }
     return tree;

@@ -7,7 +7,7 @@ import { compareDots } from '../../core/record/dot.ts';
 import { exactTime } from '../../core/time-bounds.ts';
 import { heldValueOf } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
-import type { ChangeOutcome, ChangeRequest, HeldValue } from '../requests/change-request.ts';
+import type { ChangeOutcome, ChangeRequest, HeldValue, KeysToChange } from '../requests/change-request.ts';
 import { GroupTree } from './group-tree.ts';
 import type { RecordRequests } from './outside-keys.ts';
 import { OutsideKeys } from './outside-keys.ts';
@@ -63,7 +63,12 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
     wallNow: () => 5,
     storesWriteTimes: () => true,
   } as unknown as RecordRequests;
-  const options = { records, limits: () => pageLimits, valueBytesMax: () => 100, treeOf };
+  const options = {
+    records,
+    limits: () => pageLimits,
+    valueBytesMax: () => 100,
+    treeOf: (of: KeysToChange) => treeOf(of(group)),
+  };
   const late = new OutsideKeys({ ...options, read: slowRead }).takeIn(group, key);
   while (reads < 2) await Promise.resolve();
   await new OutsideKeys({ ...options, read: () => Promise.resolve(outside) }).takeIn(group, key);

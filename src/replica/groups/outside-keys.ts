@@ -10,11 +10,12 @@
  * 4. The value replaces the marker. A concurrent, slower migration then finds its marker gone, and stops.
  * 5. The key is deleted outside.
  *
- * Before a key is removed from its group, it is deleted outside, even if nothing is stored there: a write from before the group may still
- * be in flight. So an old value never reappears.
+ * A migration does not count as a write: the entry in the group and the tombstone outside both keep the value's write times. A late write
+ * from a hint is compared with the key's entry (`replay`), so the group keeps an entry for every key that was written in it, even a deleted
+ * or expired key, until the migration is complete (group-tree.ts).
  *
- * A migration does not count as a new write. The entry in the group and the tombstone outside both keep the value's write time, so a late
- * write from a hint replaces the value in both places (`replay`). The entry alone would not be enough: it may expire without a trace.
+ * compat(level 4): earlier releases let a group expire with its entries. So before a key is deleted or gets an expiry in its group, it is
+ * deleted outside at the current time, even if nothing is stored there. A late write then loses to that tombstone.
  */
 
 import { countWithin, equalBytes } from '../../core/bytes.ts';
@@ -22,10 +23,10 @@ import { assert } from '../../core/errors.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
 import type { Entry } from '../../core/pages/page.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
-import { compareTimes } from '../../core/hybrid-logical-clock.ts';
+import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
-import { writtenOf } from '../../core/record/history.ts';
+import { writeTimesOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { heldValueOf } from '../consensus/key-state.ts';
@@ -34,13 +35,13 @@ import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
 import {
-  heldOf,
   ofOneKey,
   type Change,
   type ChangeOutcome,
   type ChangeRequest,
   type HeldValue,
   type KeyChange,
+  type KeysToChange,
 } from '../requests/change-request.ts';
 import type { ClientRequests, KeyRequest } from '../requests/client-request.ts';
 import type { Refusal } from '../requests/version-check.ts';
@@ -63,11 +64,14 @@ export interface OutsideKeysOptions {
   readonly valueBytesMax: () => number;
   /** Reads from a majority of the replicas. */
   readonly read: (request: KeyRequest) => Promise<ReadOutcome>;
-  readonly treeOf: (held: HeldValue | undefined, group: Uint8Array) => GroupTree;
+  readonly treeOf: (records: KeysToChange, group: Uint8Array) => GroupTree;
 }
 
-/** The write time of a key's value in the group after its migration, or why the migration failed. */
-type Moved = Pick<KeyPlace, 'written'> | Refusal;
+/** The write times of a key's entry after its migration, or why the migration failed. */
+type Moved = Pick<KeyPlace, 'times'> | Refusal;
+
+/** The write times of a key without any record. */
+export const neverWritten = { written: { wallMs: 0, counter: 0 } };
 
 export class OutsideKeys {
   readonly #options: OutsideKeysOptions;
@@ -77,18 +81,51 @@ export class OutsideKeys {
   }
 
   /**
-   * Migrates a key. Resolves to undefined once it has no value outside of its group, or to a refusal. `ends` means that the key is about to
-   * be removed from the group, or that no more late writes can arrive: the outside record is then always deleted. Otherwise a late write
-   * that the group lacks stays outside until `replay` applies it.
+   * Migrates a key. Resolves to undefined once it has no value outside of its group, or to a refusal. A late write that the group lacks
+   * stays outside until `replay` applies it, unless `isFinal` is set: the outside record is then always deleted.
    */
-  async takeIn(group: Uint8Array, key: Uint8Array, ends = false): Promise<Refusal | undefined> {
+  async takeIn(group: Uint8Array, key: Uint8Array, isFinal = false): Promise<Refusal | undefined> {
     const first = await this.#options.read({ key });
-    if (first.kind === 'unavailable' || (first.kind === 'missing' && !ends)) return problemOf(first);
+    if (first.kind === 'unavailable' || (first.kind === 'missing' && !isFinal)) return problemOf(first);
     const moved = first.kind === 'found' ? await this.#moveIn(group, key) : {};
     if ('code' in moved) return moved;
-    const { written } = moved;
+    return await this.#deleteOutside(key, isFinal ? 'now' : moved.times?.written);
+  }
+
+  /** Migrates a key that a request uses. `ends` means that the request deletes the key or gives it an expiry. */
+  takeInForRequest(group: Uint8Array, key: Uint8Array, ends: boolean): Promise<Refusal | undefined> {
+    // The request may still fail, so from level 5 on, nothing that it does outside may supersede a late write.
+    return this.takeIn(group, key, ends && !this.#options.records.storesWriteTimes());
+  }
+
+  /**
+   * Applies a late write to the group, if it wins over the key's entry. Resolves to whether the write has been dealt with. A round on the
+   * key's own record must have seen the write first, because a key that the group lacks is migrated from there.
+   */
+  async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
+    const key = keyOf(write);
+    const storesTimes = this.#options.records.storesWriteTimes();
+    for (;;) {
+      const replayed = await this.#change(group, (tree, dot) => ({
+        change: tree.replayed(key, write.version, dot, { storesTimes }),
+        answer: tree.placeOf(key),
+      }));
+      if (replayed.kind !== 'done') return false;
+      const { takenInAs, isHere } = replayed.answer;
+      if (takenInAs === undefined) {
+        // The entry now supersedes or contains the write, so scans must not list its copy outside.
+        const isCopied = isHere && !write.tombstone && !equalBytes(key, group);
+        return !isCopied || (await this.#deleteOutside(key, writtenTime(write.version.dot))) === undefined;
+      }
+      // The migration may have read the value from before the late write.
+      if ('code' in (await this.#replaceNote(group, key, takenInAs))) return false;
+    }
+  }
+
+  /** Deletes the key's own record, unless it was written after `written`. */
+  async #deleteOutside(key: Uint8Array, written: HlcTime | 'now' | undefined): Promise<Refusal | undefined> {
     const deletion = (held: HeldValue | undefined): Change => {
-      if (ends) return { kind: 'delete' };
+      if (written === 'now') return { kind: 'delete' };
       return held === undefined || written === undefined ? { kind: 'keep' } : { kind: 'delete', written };
     };
     return problemOf(
@@ -96,40 +133,12 @@ export class OutsideKeys {
     );
   }
 
-  /**
-   * Applies a late write to the group, if the group has an older value of its key. Resolves to whether the write has been dealt with. A
-   * round on the key's own record must have seen the write first, because a key that the group lacks is migrated from there.
-   */
-  async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
-    const key = keyOf(write);
-    const written = writtenTime(write.version.dot);
-    const replacement = (tree: GroupTree, dot: Dot): Change => {
-      if (write.tombstone) return this.#without(tree, key, dot);
-      const value = heldOf(write.version, undefined);
-      // compat(level 4): the entry has no write time, so the timestamp of its version id serves as the write time.
-      if (!this.#options.records.storesWriteTimes()) return tree.takenIn(key, value, dot);
-      return tree.takenIn(key, { ...value, dot }, dot, written);
-    };
-    for (;;) {
-      const replayed = await this.#change(group, (tree, dot) => {
-        const place = tree.placeOf(key);
-        const isOlder = place.written !== undefined && compareTimes(place.written, written) < 0;
-        return { change: isOlder ? replacement(tree, dot) : { kind: 'keep' }, answer: place };
-      });
-      if (replayed.kind !== 'done') return false;
-      const { takenInAs } = replayed.answer;
-      if (takenInAs === undefined) return true;
-      // The migration may have read the value from before the late write.
-      if ('code' in (await this.#replaceNote(group, key, takenInAs))) return false;
-    }
-  }
-
   /** Copies a key from outside into its group. */
   async #moveIn(group: Uint8Array, key: Uint8Array): Promise<Moved> {
     const noted = await this.#change(group, (tree, dot) => {
       const place = tree.placeOf(key);
       if (place.isHere || place.takenInAs !== undefined) return { change: { kind: 'keep' }, answer: place };
-      return { change: tree.takenIn(key, undefined, dot), answer: { ...place, takenInAs: dot } };
+      return { change: tree.marked(key, dot), answer: { ...place, takenInAs: dot } };
     });
     if (noted.kind !== 'done') return refusalFor(noted);
     const { takenInAs } = noted.answer;
@@ -155,21 +164,17 @@ export class OutsideKeys {
     if (problem !== undefined) return problem;
     // Keep the value's version id, since clients use it to identify the value.
     const value = content && { ...content, dot: last.answer ?? content.dot };
-    const written = records.storesWriteTimes() ? found.record && writtenOf(found.record) : undefined;
-    const replaced = await this.#change<Pick<KeyPlace, 'written'>>(group, (tree, dot) => {
+    const times = records.storesWriteTimes() ? found.record && writeTimesOf(found.record) : undefined;
+    const replaced = await this.#change<Pick<KeyPlace, 'times'>>(group, (tree, dot) => {
       const place = tree.placeOf(key);
       const isOurs = place.takenInAs !== undefined && compareDots(place.takenInAs, takenInAs) === 0;
       if (!isOurs) return { change: { kind: 'keep' }, answer: place };
-      if (value === undefined) return { change: this.#without(tree, key, dot), answer: {} };
-      const change = tree.takenIn(key, { ...value, trees: place.copied }, dot, written);
-      return { change, answer: { written: written ?? writtenTime(value.dot) } };
+      if (value === undefined)
+        return { change: tree.takenIn(key, undefined, dot, times ?? neverWritten), answer: {} };
+      const change = tree.takenIn(key, { ...value, trees: place.copied }, dot, times);
+      return { change, answer: { times: times ?? { written: writtenTime(value.dot) } } };
     });
     return replaced.kind === 'done' ? replaced.answer : refusalFor(replaced);
-  }
-
-  #without(tree: GroupTree, key: Uint8Array, dot: Dot): Change {
-    const nowMs = this.#options.records.wallNow();
-    return tree.changed([{ key, change: { kind: 'delete' } }], { dot, nowMs, mayBeOutside: () => true });
   }
 
   /** Copies a large collection into the marker of its key. Each update copies one part, so the collection can have any size. */
@@ -206,12 +211,15 @@ export class OutsideKeys {
     group: Uint8Array,
     decide: (tree: GroupTree, dot: Dot) => { readonly change: Change; readonly answer: Answer },
   ): Promise<ChangeOutcome<Answer>> {
-    const { treeOf } = this.#options;
+    const { treeOf, records } = this.#options;
     // Later updates must not get an earlier version than the migrated key.
-    return this.#changeRecord({
+    return records.changeRecords({
       key: group,
       isLatest: true,
-      decide: (held, _, dot) => decide(treeOf(held, group), dot),
+      decide: (held, _, dot) => {
+        const { change, answer } = decide(treeOf(held, group), dot);
+        return { changes: [{ key: group, change }], answer };
+      },
     });
   }
 
@@ -246,7 +254,7 @@ export class OutsideDoubts {
   /** Registers the changed keys that may be outside. Returns `mayBeOutside` for `GroupTree.changed`. */
   onChange(tree: GroupTree, changes: readonly KeyChange[]): ChangedAt['mayBeOutside'] {
     if (this.#isWhole) return undefined;
-    // Only a delete of the outside record clears the flag: even if a read found nothing there, a hinted write may still arrive.
+    // A read that found nothing outside does not clear the flag, since a hinted write may still arrive there.
     const mayBeOutside = (key: Uint8Array): boolean =>
       this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside;
     // An old value outside must not reappear when the key is deleted, or when the whole group expires with it.
@@ -268,10 +276,10 @@ export class OutsideDoubts {
   }
 
   /** Migrates all registered keys. Resolves to a refusal if that fails. */
-  async settle(outside: Pick<OutsideKeys, 'takeIn'>): Promise<Refusal | undefined> {
+  async settle(outside: Pick<OutsideKeys, 'takeInForRequest'>): Promise<Refusal | undefined> {
     const open = [...this.#open];
     const problems = await Promise.all(
-      open.map(([, { key, ends }]) => outside.takeIn(this.#group, key, ends)),
+      open.map(([, { key, ends }]) => outside.takeInForRequest(this.#group, key, ends)),
     );
     for (const [name, { ends }] of open) this.#settled.set(name, ends);
     this.#open.clear();

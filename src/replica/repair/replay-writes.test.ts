@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { hintsAt, set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
+import { expire, hintsAt, set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
 import {
   apiOf,
   bytes,
@@ -14,22 +14,15 @@ import {
   type StageOptions,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { crc32 } from '../../core/crc32.ts';
-import { compareDots } from '../../core/record/dot.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
-import type { Change, HeldValue } from '../requests/change-request.ts';
 
 function play(
   options: StageOptions,
   story: (key: SplitReplicas, stage: Stage) => Promise<void>,
 ): Promise<void> {
   return playOnStage({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
-}
-
-function expire(held: HeldValue | undefined): Change {
-  const { value, dot } = held ?? assert.fail('the key is there');
-  return { kind: 'put', value, expiresAtMs: dot.wallMs + 3_600_000, isExpiryOnly: true };
 }
 
 function plainWrite({ key }: SplitReplicas, wallMs: number): StoredRecord {
@@ -219,98 +212,6 @@ test('a hinted write survives when its target is no replica of the key any more'
     await key.rewrite(a);
     assert.equal(await key.settled(), 'new');
   }));
-
-describe('a hinted write of a key that has joined a group since', () => {
-  /** Leaves a write in hints, and configures a group for its key that has a quorum without the hint holders. */
-  async function hintThenGroup(
-    key: SplitReplicas,
-    hinted: readonly (string | undefined)[] = ['new'],
-  ): Promise<void> {
-    await key.split(key.others);
-    for (const value of hinted) await key.write(key.other(0), value);
-    await nameGroup(key);
-  }
-
-  async function nameGroup(key: SplitReplicas): Promise<void> {
-    const api = apiOf(key.replicas[0]);
-    const isCutOff = (id: string): boolean => key.others.some((node) => node.id === id);
-    const hasQuorum = (group: string): boolean =>
-      api.placementOf(bytes(group)).owners.filter(isCutOff).length < 2;
-    await api.members.set({ groups: ['s', 'se', 'ses', 'sess', 'sessi'].filter(hasQuorum).slice(0, 1) });
-    await key.split(key.others);
-    assert.ok(api.groupOf(key.key) !== undefined);
-  }
-
-  test('reaches the group', () =>
-    play({}, async (key) => {
-      const [a] = key.replicas;
-      await key.write(a, 'old');
-      await hintThenGroup(key);
-      await key.update(a, () => ({ kind: 'keep' }));
-      assert.equal(await key.settled(), 'new');
-    }));
-
-  test('deletes the moved value', () =>
-    play({}, async (key) => {
-      const [a] = key.replicas;
-      await key.write(a, 'old');
-      await hintThenGroup(key, [undefined]);
-      await key.update(a, () => ({ kind: 'keep' }));
-      assert.equal(await key.settled(), 'missing');
-    }));
-
-  test('wins over a moved value that was rewritten after it', () =>
-    play({}, async (key) => {
-      const [a] = key.replicas;
-      await key.write(a, 'old');
-      await key.split(key.others);
-      await key.write(key.other(0), 'new');
-      await key.rewrite(a);
-      const before = await apiOf(a).get({ key: key.key });
-      await nameGroup(key);
-      const moved = await apiOf(a).get({ key: key.key });
-      assert.ok(before.kind === 'found' && moved.kind === 'found');
-      assert.ok(compareDots(moved.version.dot, before.version.dot) >= 0, 'its version does not go back');
-      assert.equal(await key.settled(), 'new');
-    }));
-
-  for (const neighbours of [0, 1]) {
-    test(`wins over a moved value that has expired in a group with ${neighbours} other keys`, () =>
-      play({}, async (key, { world }) => {
-        const [a] = key.replicas;
-        await key.write(a, 'old', { expiresAtMs: apiOf(a).wallNow() + 30_000 });
-        await hintThenGroup(key);
-        if (neighbours > 0) await key.write(a, 'other', { key: bytes('session2') });
-        assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'old');
-        await world.sleep(30 * second);
-        assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'missing');
-        assert.equal(await key.settled(), 'new');
-      }));
-  }
-
-  for (const later of ['later', undefined]) {
-    test(`loses to a ${later === undefined ? 'delete' : 'write'} in the group`, () =>
-      play({}, async (key) => {
-        const [a] = key.replicas;
-        await key.write(a, 'old');
-        await hintThenGroup(key);
-        await key.write(a, later);
-        assert.equal(await key.settled(), later ?? 'missing');
-      }));
-  }
-
-  test('does not resurface when the key is deleted in the group', () =>
-    play({}, async (key, { cluster }) => {
-      const [a] = key.replicas;
-      await hintThenGroup(key);
-      await key.update(a, set('later'));
-      cluster.network.heal();
-      const isReplayed = (): boolean => key.others.some((node) => hintsAt(node) === 0);
-      assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
-      await key.write(a, undefined);
-      assert.equal(await key.settled(), 'missing');
-    }));
-});
 
 describe('beside a sliding expiry', () => {
   const story =

@@ -8,6 +8,7 @@ import type { ErrorCode } from '../../core/errors.ts';
 import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
+import type { WriteTimes } from '../../core/record/history.ts';
 import type { TimeBounds } from '../../core/time-bounds.ts';
 import type { RequestOptions, Silence } from './request-outcomes.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
@@ -155,6 +156,8 @@ export interface KeysToChange extends HeldKeys {
    * unchanged. Returns undefined if a value is not stored yet or can't be read. Absent if the change function must finish in one call.
    */
   readonly versionOf?: (() => string | undefined) | undefined;
+  /** When a key was last written, even if it has no value now. Only available for the keys of records, not for keys inside a key group. */
+  readonly writeTimesOf?: (key: Uint8Array) => WriteTimes | undefined;
 }
 
 /** The result of a change function on several keys, with at most one `Change` per key. */

@@ -1,7 +1,8 @@
 /**
  * Scenario: the mixed workload (`mixed-load.ts`) on many keys, while other clients contend for locks. Some of the keys are in key groups
  * (keys stored as one record). The seed's fault plan crashes nodes, wipes disks, and disturbs clocks and the network. Up to half of the
- * nodes are partitioned away for several seconds.
+ * nodes are partitioned away for several seconds. In half of the runs, another key group is defined meanwhile, so that hints from
+ * before the group are replayed into it.
  *
  * At the end, all faults are healed and every key is read. No write may have been overwritten by an earlier write, and no lock may have had
  * two holders at the same time.
@@ -10,6 +11,7 @@
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { locksExclude } from '../checkers/locks-exclude.ts';
 import { contendForLocks } from '../clients/mixed-workload.ts';
+import { nameGroup } from '../clients/name-group.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { plannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
@@ -23,6 +25,7 @@ const rarePaths = [
   'mixed.transaction',
   'mixed.set-w1',
   'mixed.locks',
+  'groups.named',
   'caches.kept',
   'caches.trimmed',
 ];
@@ -31,6 +34,8 @@ const second = 1_000_000;
 const durationMicros = 20 * second;
 const lockMicros = 4 * second;
 const upgradedWithinMicros = 120 * second;
+/** Prefixes of many keys. Those that end in a digit are also keys themselves. */
+const lateGroups = ['mixed:', 'mixed:', 'mixed:1', 'mixed:3', 'mixed-cache:2'];
 const lockKeys = ['lock', '{0}lock'];
 
 export const mixedWrites: Scenario = { name: 'mixed-writes', rarePaths, planFrom, play };
@@ -77,6 +82,7 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
       mixed.send(durationMicros, { rushAfterMicros: toMicros }),
       cutOff(stage, { fromMicros, toMicros, random }),
       takeLocks(),
+      defineLateGroup(stage, { fromMicros, toMicros }),
     ]),
   );
   world.sometimes.count('mixed.locks', grants.length);
@@ -111,6 +117,19 @@ async function upgrade({ cluster }: Stage, { client, keys }: MixedLoad): Promise
   if (!(await cluster.waitUntil(isUpgraded, upgradedWithinMicros)))
     troubles.push('key groups were not enabled in time');
   return troubles;
+}
+
+async function defineLateGroup(
+  { world, cluster }: Stage,
+  { fromMicros, toMicros }: { readonly fromMicros: number; readonly toMicros: number },
+): Promise<void> {
+  const random = world.random.fork('late group');
+  if (random.below(2) === 0) return;
+  const endMicros = world.scheduler.nowMicros + durationMicros;
+  const isOver = (): boolean => world.scheduler.nowMicros > endMicros;
+  await world.sleep(fromMicros);
+  const withinMicros = toMicros - fromMicros;
+  await nameGroup(random.pick(lateGroups), { world, cluster, random, withinMicros, hasFirst: true, isOver });
 }
 
 /**

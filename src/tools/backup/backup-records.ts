@@ -5,6 +5,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { compareDots } from '../../core/record/dot.ts';
+import { holdsGroup } from '../../core/groups/group-record.ts';
 import { keyText } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -23,7 +24,7 @@ import { longValueOf } from '../../frontends/values/key-value.ts';
 import { StoreError } from '../../core/errors.ts';
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import { mergeRecords } from '../../core/record/merge.ts';
-import { holdsGroup, keysOfGroup, type KeyContent } from '../../replica/groups/group-contents.ts';
+import { keysOfGroup, supersedesOutside, type KeyContent } from '../../replica/groups/group-contents.ts';
 import { withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { PagesOfStores } from '../../replica/pages/pages-of-stores.ts';
 import { refuseNewerFormats } from '../../storage/recovery/format-check.ts';
@@ -117,7 +118,7 @@ export class BackupRecords implements AsyncDisposable {
       if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
       const name = keyText(record);
       const held = newest.get(name);
-      newest.set(name, held === undefined ? record : mergeHeld(held, record, zlibChecksum));
+      newest.set(name, held === undefined ? record : newerOf(held, record));
       if (!record.agreed) writes.set(name, mergeRecords(writes.get(name) ?? record, record));
     }
     return { records: [...newest.values()], writes, next };
@@ -135,9 +136,28 @@ export class BackupRecords implements AsyncDisposable {
     return pages !== undefined && holdsGroup(record) ? keysOfGroup(record, pages) : [{ key, version, pages }];
   }
 
+  /** Whether the key of a record outside of its key group has since been written or deleted in that group. */
+  async isSupersededIn(group: Uint8Array, outside: StoredRecord): Promise<boolean> {
+    const held = await Promise.all(this.#stores.map(async (store) => await store.get(group, tokenOf(group))));
+    const newest = held
+      .flatMap((each) => (each?.agreed === true ? each : []))
+      .toSorted(compareDots)
+      .at(-1);
+    const record = newest && (await this.#decided(newest));
+    const pages = record && holdsGroup(record) ? this.#pages.pagesOf(record) : undefined;
+    return record !== undefined && pages !== undefined && (await supersedesOutside(record, pages, outside));
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     for (const store of this.#stores) await store.close();
   }
+}
+
+/** As in a Paxos round, a plain write of the key with a group's name never replaces the group. */
+function newerOf(held: StoredRecord, record: StoredRecord): StoredRecord {
+  const [agreed, other] = held.agreed ? [held, record] : [record, held];
+  if (!other.agreed && holdsGroup(agreed)) return agreed;
+  return mergeHeld(held, record, zlibChecksum);
 }
 
 /** Chooses between a Paxos-committed record and a blind write of the same key, as the cluster would once the write is delivered. */

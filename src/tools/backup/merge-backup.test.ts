@@ -133,13 +133,19 @@ test('the keys of a key group are written one by one, and keys that migrated int
     change: { kind: 'put', value: Buffer.from(value), contentType: 'text/x' },
   });
   const names = Array.from({ length: 300 }, (_, index) => `{shop}${index}`);
-  const change = GroupTree.of(undefined, group, pageLimits).changed(
-    names.map((name) => put(name, `value of ${name}`)),
+  const change = GroupTree.of(undefined, group, pageLimits, { written: dot }).changed(
+    [
+      ...names.map((name) => put(name, `value of ${name}`)),
+      { key: Buffer.from('{shop}deleted'), change: { kind: 'delete' } },
+    ],
     { dot, nowMs: 0 },
   );
   assert.ok(change.kind === 'put-trees');
   await source.store.mergeRun(treeRun(group, dot, change), 'write');
   await source.store.merge(recordOf({ key: '{shop}7', tombstone: true, wallMs: 2_000 }));
+  // Late writes: one is older than a delete in the group, and one has the group's name.
+  await source.store.merge(recordOf({ key: '{shop}deleted', value: 'late', wallMs: 500 }));
+  await source.store.putHint('n2' as NodeId, recordOf({ key: '{shop}', value: 'late', wallMs: 2_000 }));
   const { backup, manifest } = await backupOf(folder, [source]);
 
   const { port, node: target } = await startHarness(t);

@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 
+import { equalBytes } from '../../core/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
 import { formatDot } from '../../core/record/dot.ts';
@@ -88,6 +89,9 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   };
   const writeRecord = async (record: StoredRecord): Promise<void> => {
     try {
+      const group = record.tombstone ? undefined : groupKeys.groupOf(record);
+      const isOutside = group !== undefined && !equalBytes(group, record.key);
+      if (isOutside && (await records.isSupersededIn(group, record))) return;
       for await (const content of records.keysIn(record)) await write(content);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;

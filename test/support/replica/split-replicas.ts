@@ -105,3 +105,9 @@ export function hintsAt(node: SimNode): number {
 export function set(value: string): () => Change {
   return () => ({ kind: 'put', value: bytes(value) });
 }
+
+/** The update that changes only the expiry. */
+export function expire(held: HeldValue | undefined): Change {
+  const { value, dot } = held ?? assert.fail('the key is there');
+  return { kind: 'put', value, expiresAtMs: dot.wallMs + 3_600_000, isExpiryOnly: true };
+}

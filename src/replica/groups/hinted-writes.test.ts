@@ -1,0 +1,298 @@
+/** Plain writes that only hints acknowledged before their key joined a key group. They follow the rules of keys without a group. */
+
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { expire, hintsAt, set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
+import {
+  apiOf,
+  bytes,
+  kill,
+  playOnStage,
+  second,
+  textOf,
+  type Stage,
+  type StageOptions,
+} from '../../../test/support/replica/stage-harness-contract.ts';
+import { compareDots } from '../../core/record/dot.ts';
+import { writtenTime } from '../../core/record/former-dot.ts';
+import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { tokenOf } from '../../core/ring/token.ts';
+import type { SimNode } from '../../sim/sim-node.ts';
+import { changeTo, type Change } from '../requests/change-request.ts';
+
+type Story = (key: SplitReplicas, stage: Stage) => Promise<void>;
+
+function play(story: Story, options: StageOptions = {}): Promise<void> {
+  return playOnStage({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
+}
+
+/** The first of these keys whose replicas have a quorum without the hint holders. */
+function firstWithQuorum({ replicas: [a], others }: SplitReplicas, names: readonly string[]): string {
+  const isHolder = (id: string): boolean => others.some((node) => node.id === id);
+  const hasQuorum = (name: string): boolean =>
+    apiOf(a).placementOf(bytes(name)).owners.filter(isHolder).length < 2;
+  return names.find(hasQuorum) ?? assert.fail('no key has a quorum');
+}
+
+/** Another key in the group of the key. */
+function neighbourOf(key: SplitReplicas): string {
+  return firstWithQuorum(key, ['session2', 'session3', 'session4', 'session5', 'session6']);
+}
+
+/** Defines a group for the key while the hint holders are cut off. By default, its name is a prefix that has a quorum without them. */
+async function defineGroup(key: SplitReplicas, name?: string, cutOff = key.others): Promise<void> {
+  const api = apiOf(key.replicas[0]);
+  await api.members.set({ groups: [name ?? firstWithQuorum(key, ['s', 'se', 'ses', 'sess', 'sessi'])] });
+  await key.split(cutOff);
+  assert.ok(api.groupOf(key.key) !== undefined);
+}
+
+/** Leaves a write in hints, and then defines the group. Without a value, the write is a delete. */
+async function hintThenGroup(key: SplitReplicas, value: string | undefined, name?: string): Promise<void> {
+  await key.split(key.others);
+  await key.write(key.other(0), value);
+  await defineGroup(key, name);
+}
+
+async function textAt(node: SimNode, key: string): Promise<string | undefined> {
+  return textOf(await apiOf(node).get({ key: bytes(key) }));
+}
+
+describe('a hinted write of a key that has joined a group since', () => {
+  test('reaches the group', () =>
+    play(async (key) => {
+      const [a] = key.replicas;
+      await key.write(a, 'old');
+      await hintThenGroup(key, 'new');
+      await key.update(a, () => ({ kind: 'keep' }));
+      assert.equal(await key.settled(), 'new');
+    }));
+
+  test('deletes the moved value', () =>
+    play(async (key) => {
+      const [a] = key.replicas;
+      await key.write(a, 'old');
+      await hintThenGroup(key, undefined);
+      await key.update(a, () => ({ kind: 'keep' }));
+      assert.equal(await key.settled(), 'missing');
+    }));
+
+  test('wins over a moved value that was rewritten after it', () =>
+    play(async (key) => {
+      const [a] = key.replicas;
+      await key.write(a, 'old');
+      await key.split(key.others);
+      await key.write(key.other(0), 'new');
+      await key.rewrite(a);
+      const before = await apiOf(a).get({ key: key.key });
+      await defineGroup(key);
+      const moved = await apiOf(a).get({ key: key.key });
+      assert.ok(before.kind === 'found' && moved.kind === 'found');
+      assert.ok(compareDots(moved.version.dot, before.version.dot) >= 0, 'its version does not go back');
+      assert.equal(await key.settled(), 'new');
+    }));
+
+  test('wins over a moved value that was rewritten after it, and then renewed as in a cache', () =>
+    play(async (key) => {
+      const [a] = key.replicas;
+      await key.write(a, 'old');
+      await key.split(key.others);
+      await key.write(key.other(0), 'new');
+      await key.rewrite(a);
+      await defineGroup(key);
+      await key.update(a, (held) => (held ? changeTo(held, writtenTime(held.dot)) : { kind: 'keep' }));
+      assert.equal(await key.settled(), 'new');
+    }));
+
+  for (const neighbours of [0, 1]) {
+    test(`wins over a moved value that has expired in a group with ${neighbours} other keys`, () =>
+      play(async (key, { world }) => {
+        const [a] = key.replicas;
+        await key.write(a, 'old', { expiresAtMs: apiOf(a).wallNow() + 30_000 });
+        await hintThenGroup(key, 'new');
+        if (neighbours > 0) await key.write(a, 'other', { key: bytes('session2') });
+        assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'old');
+        await world.sleep(30 * second);
+        assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'missing');
+        assert.equal(await key.settled(), 'new');
+      }));
+  }
+
+  for (const level of [latestLevel - 1, latestLevel]) {
+    const options = { foundingLevel: level, upgrade: 'manual' } as const;
+    for (const later of ['later', undefined]) {
+      test(`loses to a ${later === undefined ? 'delete' : 'write'} in the group, at level ${level}`, () =>
+        play(async (key) => {
+          const [a] = key.replicas;
+          await key.write(a, 'old');
+          await hintThenGroup(key, 'new');
+          await key.write(a, later);
+          assert.equal(await key.settled(), later ?? 'missing');
+        }, options));
+    }
+
+    test(`does not resurface when the key is deleted in the group, at level ${level}`, () =>
+      play(async (key, { cluster }) => {
+        const [a] = key.replicas;
+        await hintThenGroup(key, 'new');
+        await key.update(a, set('later'));
+        cluster.network.heal();
+        const isReplayed = (): boolean => key.others.some((node) => hintsAt(node) === 0);
+        assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
+        await key.write(a, undefined);
+        assert.equal(await key.settled(), 'missing');
+      }, options));
+
+    test(`does not undo the delete of an absent key in the group, at level ${level}`, () =>
+      play(async (key) => {
+        await hintThenGroup(key, 'new');
+        await key.write(key.replicas[0], undefined);
+        assert.equal(await key.settled(), 'missing');
+      }, options));
+  }
+
+  const failing: readonly (readonly [string, Change])[] = [
+    ['delete', { kind: 'delete' }],
+    ['write with a TTL', { kind: 'put', value: bytes('failed'), expiresAtMs: 2 ** 44 }],
+  ];
+  for (const [name, change] of failing) {
+    test(`wins over a later ${name} that misses its quorum`, () =>
+      play(async (key, { cluster }) => {
+        const [a, b, c] = key.replicas;
+        await hintThenGroup(key, 'new');
+        let runs = 0;
+        const outcome = await apiOf(a).change({
+          key: key.key,
+          decide: () => {
+            // The first run only finds out that the key may be outside of its group.
+            if (++runs === 2) cluster.network.partition([a.id], [b.id, c.id]);
+            return { change, answer: 0 };
+          },
+        });
+        assert.notEqual(outcome.kind, 'done');
+        kill(a);
+        cluster.start(a);
+        assert.equal(await key.settled(), 'new');
+      }));
+  }
+
+  test('loses to a later delete, although it was issued after an earlier write in the group', () =>
+    play(async (key) => {
+      const [a] = key.replicas;
+      await key.split(key.others);
+      await defineGroup(key);
+      await key.write(a, 'old', { expiresAtMs: 2 ** 44 });
+      await key.write(key.other(0), 'hinted');
+      await key.write(a, undefined);
+      assert.equal(await key.settled(), 'missing');
+    }));
+
+  test('loses to a later write that has expired', () =>
+    play(async (key, { world }) => {
+      const [a] = key.replicas;
+      await hintThenGroup(key, 'new');
+      await key.write(a, 'later', { expiresAtMs: apiOf(a).wallNow() + 1_000 });
+      await world.sleep(2 * second);
+      assert.equal(await key.settled(), 'missing');
+    }));
+
+  test('leaves no copy for scans to list if it loses, while a member is down', () =>
+    play(async (key) => {
+      const [a] = key.replicas;
+      await hintThenGroup(key, 'new');
+      await key.write(a, undefined);
+      kill(key.other(1));
+      await key.split();
+      await key.split();
+      assert.equal(await apiOf(a).get({ key: key.key }).then(textOf), 'missing');
+      const outside = await a.store?.get(key.key, tokenOf(key.key));
+      assert.equal(outside?.tombstone, true);
+    }));
+});
+
+for (const [what, name] of [
+  ['a key of a new group', undefined],
+  ['the key with the name of a new group', 'session'],
+] as const) {
+  describe(`for ${what},`, () => {
+    for (const when of ['before', 'after'] as const) {
+      for (const value of [undefined, 'new']) {
+        const result = value === undefined ? 'delete wins over' : 'value loses to';
+        test(`a hinted ${result} expiry updates ${when} the group is defined`, () =>
+          play(async (key) => {
+            const [a, b] = key.replicas;
+            await key.write(a, 'old');
+            await key.split(key.others);
+            await key.write(key.other(0), value);
+            if (when === 'before') await key.update(a, expire);
+            await defineGroup(key, name);
+            await key.write(a, 'other', { key: bytes('session2') });
+            assert.equal(await textAt(a, 'session'), 'old');
+            if (when === 'after') for (const node of [a, b]) await key.update(node, expire);
+            assert.equal(await key.settled(), value === undefined ? 'missing' : 'old');
+          }));
+      }
+    }
+
+    test('a hinted delete loses once the value is written again', () =>
+      play(async (key) => {
+        const [a] = key.replicas;
+        await key.write(a, 'old');
+        await hintThenGroup(key, undefined, name);
+        for (const change of [expire, set('again'), expire]) await key.update(a, change);
+        assert.equal(await key.settled(), 'again');
+      }));
+  });
+}
+
+describe('a hinted write of the key with the name of a new group', () => {
+  for (const old of [undefined, 'old']) {
+    for (const other of ['write', 'delete']) {
+      test(`wins over ${old === undefined ? 'no' : 'a rewritten'} value, despite a ${other} of another key`, () =>
+        play(async (key) => {
+          const [a] = key.replicas;
+          const neighbour = neighbourOf(key);
+          if (old !== undefined) await key.write(a, old);
+          await key.split(key.others);
+          await key.write(key.other(0), 'new');
+          await key.rewrite(a);
+          await defineGroup(key, 'session');
+          await key.write(a, other === 'write' ? 'other' : undefined, { key: bytes(neighbour) });
+          assert.equal(await key.settled(), 'new');
+          assert.equal(await textAt(a, neighbour), other === 'write' ? 'other' : 'missing');
+        }));
+    }
+  }
+
+  for (const when of ['before', 'after'] as const) {
+    test(`loses to a delete ${when} the group is defined`, () =>
+      play(async (key) => {
+        const [a] = key.replicas;
+        await key.split(key.others);
+        await key.write(key.other(0), 'new');
+        if (when === 'before') await key.write(a, undefined);
+        await defineGroup(key, 'session');
+        await key.write(a, 'other', { key: bytes('session2') });
+        if (when === 'after') await key.write(a, undefined);
+        assert.equal(await key.settled(), 'missing');
+      }));
+  }
+
+  for (const coordinator of [0, 2] as const) {
+    test(`does not replace the group if a replica that was cut off stores it: updates at replica ${coordinator}`, () =>
+      play(async (key) => {
+        const [a, b, c] = key.replicas;
+        const cutOff = [c, key.other(0)];
+        await key.split(cutOff);
+        await defineGroup(key, 'session', cutOff);
+        await key.write(a, 'other', { key: bytes('session2') });
+        await key.write(c, 'new');
+        // Only the replicas `a` and `c` have the group's record now, and nothing else repairs it first.
+        const away = [b, key.other(0)];
+        await key.split(away);
+        await key.write(key.replicas[coordinator], 'third', { key: bytes('session3') });
+        assert.equal(await key.settled(), 'new');
+        assert.deepEqual([await textAt(a, 'session2'), await textAt(a, 'session3')], ['other', 'third']);
+      }));
+  }
+});
