@@ -223,7 +223,7 @@ test('the file says how many workers a node has, because its peers must know the
   );
   await assert.rejects(settingsFor({ id: 'n2', config: path, workers: 3 }), /set "workers": 3 for n2/);
   await assert.rejects(settingsFor({ id: 'n1-2', config: path }), /n1-2 is a worker of n1.*serve --id n1/);
-  await assert.rejects(settingsFor({ config: path }), /with --id \(n1, n2\)/);
+  await assert.rejects(settingsFor({ config: path }), /use --id .*\(n1, n2\)/);
 });
 
 test('TLS files come from the nodes file, with the id filled in, or from the command line', async () => {

@@ -195,7 +195,7 @@ test('siblings come back as they were exported, unless the key has been merged o
   const plain = await startHarness(t);
   for (const overwrites of [false, true]) {
     assert.equal((await importText(plain, text, { overwrites })).counts.refused, 1);
-    assert.match(faults.join(), /does not have siblings enabled/);
+    assert.match(faults.join(), /enable siblings for its prefix|does not have siblings enabled/);
     assert.deepEqual([...plain.node.records.keys()], ['cart/2']);
   }
 
