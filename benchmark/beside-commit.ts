@@ -3,7 +3,9 @@
  * minutes.
  *
  * Both run all the time and are driven alternately; each round begins with the other server. The result is the ratio of the runs within a
- * round. Where other programs disturb, look at the CPU of the servers for each operation.
+ * round. On a busy machine, compare the servers' CPU per operation instead.
+ *
+ * Two starts of the same version can differ by 5 % for as long as they run. To resolve smaller differences, pool several `--starts`.
  *
  *   npm run bench:beside -- 5ecfe3e                       a commit, which is installed in a temporary folder
  *   npm run bench:beside -- ../other --only http-put      a folder with an installed checkout; one kind of load
@@ -40,12 +42,14 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     rounds: { type: 'string', default: '7' },
+    // How often both clusters are started. Each start runs all rounds.
+    starts: { type: 'string', default: '1' },
     // The length of each run.
     seconds: { type: 'string', default: '1' },
     // Seconds of load for each server before the first round of a kind.
     'warm-up': { type: 'string', default: '3' },
-    // Only loads whose names contain this.
-    only: { type: 'string', default: '' },
+    // The name of a load, or else a part of the names of several. May be repeated.
+    only: { type: 'string', multiple: true, default: [''] },
     // Atomic updates instead of plain reads and writes. The other version must support key groups.
     changes: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
@@ -80,19 +84,30 @@ const members = 1_000_000;
 const ofRedis = { connections: 64, pipeline: 1, protocol: storeRedis };
 const changeLoads: readonly Load[] = [
   { ...ofRedis, name: 'SET', mix: puts },
+  { ...ofRedis, name: 'GET', mix: gets },
   ...Object.entries({
     INCR: ['INCR n#'],
     'INCR, new keys': ['INCR n#-#'],
     'INCR, one key': ['INCR hot'],
-    'HSET, short': ['HSET h# name value#'],
+    'HSET, small': ['HSET h# name value#'],
     'EVAL of one INCR': [`EVAL "return redis.call('INCR', KEYS[1])" 1 n#`],
     'MULTI, random keys': ['MULTI', 'INCR m#', 'INCR m#', 'EXEC'],
     'MULTI, one group': ['MULTI', 'INCR {g}#', 'INCR {g}#', 'EXEC'],
   }).map(([name, commands]) => ({ ...ofRedis, name, mix: { ...counts, commands } })),
-  { ...ofRedis, name: 'ZADD, long', mix: { ...counts, commands: ['ZADD long # #'] }, numbers: members },
+  { ...ofRedis, name: 'ZADD, large', mix: { ...counts, commands: ['ZADD long # #'] }, numbers: members },
 ];
 const loads = values.changes ? changeLoads : plainLoads;
 const jobs = { name: 'BullMQ job', count: 2_000 };
+
+const names = [...loads, ...(values.changes ? [jobs] : [])].map(({ name }) => name);
+const chosen = new Set(
+  values.only.flatMap((part) =>
+    names.includes(part) ? [part] : names.filter((name) => name.includes(part)),
+  ),
+);
+
+/** The runs of one load on this checkout and on the other server, in pairs of the same round. */
+type Runs = Record<'fresh' | 'old', readonly Run[]>;
 
 const bare = 'bare';
 const here = join(import.meta.dirname, '..');
@@ -108,7 +123,7 @@ function install(commit: string, folder: string): void {
   run('node', 'scripts/link-runtime.mjs');
 }
 
-async function compare(bench: Measuring, load: Load, servers: readonly RunningContestant[]): Promise<void> {
+async function compare(bench: Measuring, load: Load, servers: readonly RunningContestant[]): Promise<Runs> {
   const measure = async (seconds: string, rounds: number): Promise<readonly (readonly Run[])[]> => {
     const { name: operation, protocol, numbers = keys, ...shape } = load;
     const time = { durationMs: Number(seconds) * 1_000, warmUpMs: 100, pace: { kind: 'closed' } } as const;
@@ -123,10 +138,10 @@ async function compare(bench: Measuring, load: Load, servers: readonly RunningCo
   };
   await measure(values['warm-up'], 1);
   const [fresh = [], old = []] = await measure(values.seconds, Number(values.rounds));
-  report(load.name, { fresh, old });
+  return { fresh, old };
 }
 
-async function compareJobs(servers: readonly RunningContestant[]): Promise<void> {
+async function compareJobs(servers: readonly RunningContestant[]): Promise<Runs> {
   const runs: Run[][] = [[], []];
   // Code gets compiled in the first round, which does not count.
   for (let round = 0; round <= Number(values.rounds); round++) {
@@ -134,7 +149,7 @@ async function compareJobs(servers: readonly RunningContestant[]): Promise<void>
       runs[at]?.push(await measureJobs(server, { jobs: jobs.count, round }));
   }
   const [fresh = [], old = []] = runs.map((each) => each.slice(1));
-  report(jobs.name, { fresh, old });
+  return { fresh, old };
 }
 
 async function fillSortedSet({ server }: RunningContestant): Promise<void> {
@@ -148,7 +163,7 @@ async function fillSortedSet({ server }: RunningContestant): Promise<void> {
   client.disconnect();
 }
 
-function report(name: string, { fresh, old }: Record<'fresh' | 'old', readonly Run[]>): void {
+function report(name: string, { fresh, old }: Runs): void {
   const ratio = (of: (run: Run) => number | null): string => {
     const ratios = fresh.map((run, index) => (of(run) ?? Number.NaN) / (of(old[index] ?? run) ?? Number.NaN));
     const { min = 0, median = 0, max = 0 } = spreadOf(ratios) ?? {};
@@ -172,8 +187,8 @@ const [version] = positionals;
 if (version === undefined || values.help) {
   process.stdout.write(
     `npm run bench:beside -- <commit, or a folder with an installed checkout, or "${bare}">\n` +
-      '  [--rounds 7] [--seconds 1] [--warm-up 3] [--changes] [--only <part of a name>]\n\n' +
-      `Loads:\n${loads.map(({ name }) => `  ${name}\n`).join('')}`,
+      '  [--starts 1] [--rounds 7] [--seconds 1] [--warm-up 3] [--changes] [--only <part of a name>]...\n\n' +
+      `Loads:\n${names.map((name) => `  ${name}\n`).join('')}`,
   );
   process.exit(values.help ? 0 : 2);
 }
@@ -192,24 +207,29 @@ try {
       nodes: 3,
       settings: values.changes ? { groups } : {},
     });
-  const servers = [
-    { ...storeHttp, id: 'this', server: await started.start(startStore(here)) },
-    {
-      ...storeHttp,
-      id: 'other',
-      server: await started.start(
-        version === bare ? startBareServer : startStore(isFolder ? version : folder),
-      ),
-    },
-  ];
-  for (const server of servers) await fillKeys(bench, server, { to: keys, valueBytes: shortValueBytes });
-  for (const load of loads) {
-    const isSpoken = version !== bare || load.protocol === storeHttp;
-    if (!isSpoken || !load.name.includes(values.only)) continue;
-    if (load.numbers === members) for (const server of servers) await fillSortedSet(server);
-    await compare(bench, load, servers);
+  const startOther = version === bare ? startBareServer : startStore(isFolder ? version : folder);
+  const pooled = new Map<string, Runs>();
+  for (let left = Number(values.starts); left > 0; left--) {
+    const add = (name: string, runs: Runs): void => {
+      const { fresh = [], old = [] } = pooled.get(name) ?? {};
+      const all = { fresh: [...fresh, ...runs.fresh], old: [...old, ...runs.old] };
+      pooled.set(name, all);
+      if (left === 1) report(name, all);
+    };
+    const servers = [
+      { ...storeHttp, id: 'this', server: await started.start(startStore(here)) },
+      { ...storeHttp, id: 'other', server: await started.start(startOther) },
+    ];
+    for (const server of servers) await fillKeys(bench, server, { to: keys, valueBytes: shortValueBytes });
+    for (const load of loads) {
+      const isSpoken = version !== bare || load.protocol === storeHttp;
+      if (!isSpoken || !chosen.has(load.name)) continue;
+      if (load.numbers === members) for (const server of servers) await fillSortedSet(server);
+      add(load.name, await compare(bench, load, servers));
+    }
+    if (chosen.has(jobs.name)) add(jobs.name, await compareJobs(servers));
+    if (left > 1) await Promise.all(servers.map(({ server }) => server.stop()));
   }
-  if (values.changes && jobs.name.includes(values.only)) await compareJobs(servers);
 } finally {
   await started.stop();
   await rm(folder, { recursive: true, force: true });

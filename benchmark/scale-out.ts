@@ -1,10 +1,13 @@
 /**
- * CPU of all nodes for one operation, by the number of nodes. Each node has 24 connections, and nothing is fsynced.
+ * CPU of all nodes per operation, by the number of nodes. Each node has 24 connections, and nothing is fsynced.
  *
  * Each operation is measured twice: sent to the first replica of its key, as the client library does, and to any node, as Redis
- * clients do. All clusters run at once and are driven alternately, so only the ratios of one run mean something.
+ * clients do. All setups run at once and are driven alternately, so only the ratios of one run are meaningful.
  *
- *   npx node benchmark/scale-out.ts [--nodes 3,5,9] [--rounds 5] [--seconds 1] [--only INCR]
+ * The setup `3x3` is three independent clusters of three nodes that are driven together. It has as many processes and connections as nine
+ * nodes, so it shows how much of their cost comes from sharing this machine's cores and caches.
+ *
+ *   npx node benchmark/scale-out.ts [--nodes 3,3x3,9] [--rounds 5] [--seconds 1] [--warm-up 5] [--only INCR]
  */
 
 import { once } from 'node:events';
@@ -16,22 +19,22 @@ import { parseRecord } from '../src/core/ring/cluster-record-text.ts';
 import { partitionOf, tokenOf } from '../src/core/ring/token.ts';
 import { clusterSchema } from '../src/frontends/http/openapi/response-schemas.ts';
 import { Started, textOf } from './server-process.ts';
-import { cpuSecondsOf } from './suite/process-stats.ts';
+import { cpuSecondsOf, mainThreadSecondsOf, writeCallsOf } from './suite/process-stats.ts';
 import { spreadOf } from './suite/spread.ts';
 import { startStore, type RunningStore } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
   options: {
-    nodes: { type: 'string', default: '3,5,9' },
+    nodes: { type: 'string', default: '3,3x3,9' },
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '1' },
+    // Seconds of load per node before measuring. Each process compiles its own code, and the processes share the cores.
+    'warm-up': { type: 'string', default: '5' },
     only: { type: 'string', default: '' },
   },
 });
 const connectionsPerNode = 24;
 const keyCount = 5_000;
-/** Each process compiles its code separately, so a larger cluster needs more operations to warm up. */
-const warmUpPerNode = 12_000;
 const value = 'v'.repeat(100);
 
 const operations = [
@@ -62,12 +65,22 @@ async function requestsFor(
   );
 }
 
-/** Runs a closed loop until `isOver`, and resolves to the microseconds of CPU per operation. */
-async function drive(
-  { urls, pids }: RunningStore,
-  requests: readonly (readonly Buffer[])[],
-  isOver: (done: number) => boolean,
-): Promise<number> {
+/** One cluster of a setup, with the requests for each of its nodes. */
+interface Load {
+  readonly store: RunningStore;
+  readonly requests: readonly (readonly Buffer[])[];
+}
+
+/** The cost of one operation, summed over all nodes. */
+interface Cost {
+  readonly cpuMicros: number;
+  readonly mainThreadMicros: number;
+  readonly writeCalls: number;
+}
+
+/** Runs a closed loop on all clusters of a setup. */
+async function drive(loads: readonly Load[], seconds: number): Promise<Cost> {
+  const endMs = performance.now() + 1_000 * seconds;
   let done = 0;
   const loop = async (url: URL, own: readonly Buffer[]): Promise<void> => {
     const socket = connect({ host: url.hostname, port: Number(url.port), noDelay: true });
@@ -75,59 +88,91 @@ async function drive(
     // A reply is short, so it arrives in one piece.
     socket.on('data', (reply: Buffer) => {
       if (reply[0] !== '-'.charCodeAt(0)) done++;
-      if (isOver(done)) socket.destroy();
+      if (performance.now() >= endMs) socket.destroy();
       else send();
     });
     send();
     await once(socket, 'close');
   };
-  const beforeSeconds = cpuSecondsOf(pids) ?? 0;
+  const pids = loads.flatMap(({ store }) => store.pids);
+  const meter = (read: typeof cpuSecondsOf): (() => number) => {
+    const before = read(pids) ?? Number.NaN;
+    return () => ((read(pids) ?? Number.NaN) - before) / done;
+  };
+  const [cpu, mainThread, writeCalls] = [
+    meter(cpuSecondsOf),
+    meter(mainThreadSecondsOf),
+    meter(writeCallsOf),
+  ];
   await Promise.all(
-    urls.flatMap((url, at) =>
-      Array.from({ length: connectionsPerNode }, () => loop(url, requests[at] ?? [])),
+    loads.flatMap(({ store, requests }) =>
+      store.urls.flatMap((url, at) =>
+        Array.from({ length: connectionsPerNode }, () => loop(url, requests[at] ?? [])),
+      ),
     ),
   );
-  return (((cpuSecondsOf(pids) ?? 0) - beforeSeconds) * 1e6) / done;
+  return { cpuMicros: 1e6 * cpu(), mainThreadMicros: 1e6 * mainThread(), writeCalls: writeCalls() };
 }
 
+/** Returns one table row: the median cost in each setup, and the CPU of the last setup relative to each of the others. */
 async function measure(
-  stores: readonly RunningStore[],
+  setups: readonly (readonly RunningStore[])[],
   operation: (typeof operations)[number],
   route: (typeof routes)[number],
 ): Promise<string> {
-  const loads = await Promise.all(
-    stores.map(async (store) => ({
-      store,
-      requests: await requestsFor(store, operation, route),
-      micros: [] as number[],
-    })),
+  const loadOf = async (store: RunningStore): Promise<Load> => ({
+    store,
+    requests: await requestsFor(store, operation, route),
+  });
+  const all = await Promise.all(
+    setups.map(async (stores) => ({ loads: await Promise.all(stores.map(loadOf)), costs: [] as Cost[] })),
   );
-  for (const { store, requests } of loads)
-    await drive(store, requests, (done) => done >= warmUpPerNode * requests.length);
-  for (let round = 0; round < Number(values.rounds); round++) {
-    for (const { store, requests, micros } of loads) {
-      const endMs = performance.now() + 1_000 * Number(values.seconds);
-      micros.push(await drive(store, requests, () => performance.now() >= endMs));
-    }
+  for (const { loads } of all) {
+    const nodes = loads.flatMap(({ store }) => store.urls).length;
+    // The second route runs mostly code that the first has already warmed up.
+    await drive(loads, (nodes * Number(values['warm-up'])) / (route === routes[0] ? 1 : 5));
   }
-  const median = (figures: readonly number[]): number => spreadOf(figures)?.median ?? Number.NaN;
-  const ratios = loads
-    .at(-1)
-    ?.micros.map((micros, round) => micros / (loads[0]?.micros[round] ?? Number.NaN));
-  const cells = [...loads.map(({ micros }) => median(micros).toFixed(0)), median(ratios ?? []).toFixed(2)];
-  return `| \`${operation.name}\`, ${route} | ${cells.join(' | ')} |`;
+  for (let round = 0; round < Number(values.rounds); round++)
+    for (const { loads, costs } of all) costs.push(await drive(loads, Number(values.seconds)));
+  const median = (figures: readonly number[], digits: number): string =>
+    (spreadOf(figures)?.median ?? Number.NaN).toFixed(digits);
+  const cells = all.map(({ costs }) => {
+    const of = (field: keyof Cost, digits: number): string =>
+      median(
+        costs.map((cost) => cost[field]),
+        digits,
+      );
+    return `${of('cpuMicros', 0)} (${of('mainThreadMicros', 0)}; ${of('writeCalls', 1)})`;
+  });
+  const last = all.at(-1)?.costs ?? [];
+  const ratios = all.slice(0, -1).map(({ costs }) =>
+    median(
+      costs.map(({ cpuMicros }, round) => (last[round]?.cpuMicros ?? Number.NaN) / cpuMicros),
+      2,
+    ),
+  );
+  return `| \`${operation.name}\`, ${route} | ${[...cells, ...ratios].join(' | ')} |`;
 }
 
-const sizes = values.nodes.split(',').map(Number);
+const names = values.nodes.split(',');
 const started = new Started();
 try {
-  const stores: RunningStore[] = [];
-  for (const nodes of sizes)
-    stores.push(await started.start(() => startStore(nodes, { durability: 'never' })));
-  const columns = ['µs of CPU', ...sizes.map((nodes) => `${nodes} nodes`), `${sizes.at(-1)} ÷ ${sizes[0]}`];
+  const setups: RunningStore[][] = [];
+  for (const name of names) {
+    const [nodes = 0, clusters = 1] = name.split('x').map(Number).reverse();
+    const stores: RunningStore[] = [];
+    while (stores.length < clusters)
+      stores.push(await started.start(() => startStore(nodes, { durability: 'never' })));
+    setups.push(stores);
+  }
+  const columns = [
+    'µs of CPU (main threads; write calls)',
+    ...names.map((name) => `${name} nodes`),
+    ...names.slice(0, -1).map((name) => `${names.at(-1)} ÷ ${name}`),
+  ];
   console.log(`| ${columns.join(' | ')} |\n|${'---|'.repeat(columns.length)}`);
   for (const operation of operations.filter(({ name }) => name.includes(values.only))) {
-    for (const route of routes) console.log(await measure(stores, operation, route));
+    for (const route of routes) console.log(await measure(setups, operation, route));
   }
 } finally {
   await started.stop();

@@ -36,6 +36,20 @@ export function cpuSecondsOf(pids: readonly number[]): number | undefined {
 
 let ticksPerSecond: number | undefined;
 
+/** CPU seconds of the processes' main threads. The rest of `cpuSecondsOf` is compilation, garbage collection and file I/O. */
+export function mainThreadSecondsOf(pids: readonly number[]): number | undefined {
+  const nanoseconds = (pid: number): number =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'utf8'), 10);
+  return sumOverProcesses(pids, (pid) => nanoseconds(pid) / 1e9);
+}
+
+/** The number of write system calls that the processes have made, to sockets and to files. */
+export function writeCallsOf(pids: readonly number[]): number | undefined {
+  return sumOverProcesses(pids, (pid) =>
+    Number(/^syscw: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]),
+  );
+}
+
 /** Fields 14 and 15, counted after the name, which may itself hold spaces and brackets. */
 export function ticksOf(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
