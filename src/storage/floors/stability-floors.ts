@@ -35,6 +35,11 @@ export interface FloorRaise {
   readonly floorMs: number;
 }
 
+interface FloorExtremes {
+  readonly floorMinMs: number;
+  readonly floorMaxMs: number;
+}
+
 const magic = 0x4d445346;
 export const floorsFormat = 1;
 const headerBytes = 12;
@@ -43,6 +48,8 @@ export class StabilityFloors {
   readonly #floors: Float64Array;
   /** One flag per partition: 1 if the node does not vouch for it. */
   readonly #doubted: Uint8Array;
+  /** The cached result of `extremes`, which every heartbeat reads; undefined after a floor has changed. */
+  #extremes: FloorExtremes | undefined;
 
   constructor(options: { readonly partitions: number }) {
     this.#floors = new Float64Array(options.partitions);
@@ -54,8 +61,11 @@ export class StabilityFloors {
   }
 
   /** The lowest and the highest floor. */
-  get extremes(): { readonly floorMinMs: number; readonly floorMaxMs: number } {
-    return { floorMinMs: this.#floors.reduce(least), floorMaxMs: this.#floors.reduce(greatest) };
+  get extremes(): FloorExtremes {
+    return (this.#extremes ??= {
+      floorMinMs: this.#floors.reduce(least),
+      floorMaxMs: this.#floors.reduce(greatest),
+    });
   }
 
   floorOf(partition: number): number {
@@ -86,10 +96,12 @@ export class StabilityFloors {
 
   raise(raises: readonly FloorRaise[]): void {
     for (const { partition, floorMs } of this.higher(raises)) this.#floors[partition] = floorMs;
+    this.#extremes = undefined;
   }
 
   forgetAll(): void {
     this.#floors.fill(noFloorMs);
+    this.#extremes = undefined;
   }
 
   /** Whether a record is above the floor of its partition, so that `admit` would store it. */
@@ -157,6 +169,7 @@ export class StabilityFloors {
     for (let partition = 0; partition < partitions; partition++) {
       this.#floors[partition] = readUint48(bytes, headerBytes + partition * 6);
     }
+    this.#extremes = undefined;
     return undefined;
   }
 }
