@@ -24,7 +24,7 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   readonly #valueBytes: ValueBytes<Value>;
   /** The elements of a small collection; undefined for a large collection. */
   readonly #short: Map<BinaryText, Value> | undefined;
-  readonly #tree: EditedTree;
+  #editedTree: EditedTree | undefined;
   #treeSize: number;
 
   /** Takes ownership of `content`. */
@@ -32,8 +32,13 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
     const isShort = content instanceof Map;
     this.#valueBytes = valueBytes;
     this.#short = isShort ? content : undefined;
-    this.#tree = new EditedTree(isShort ? undefined : content[0], hashedNames);
+    this.#editedTree = isShort ? undefined : new EditedTree(content[0], hashedNames);
     this.#treeSize = isShort ? 0 : (content[0]?.length ?? 0);
+  }
+
+  /** The elements of a large collection. A small collection never creates its tree. */
+  get #tree(): EditedTree {
+    return (this.#editedTree ??= new EditedTree(undefined, hashedNames));
   }
 
   get isLong(): boolean {
