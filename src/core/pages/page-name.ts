@@ -41,12 +41,6 @@ export function isNamedFrom(bytes: Uint8Array, at: number, { wallMs, counter }: 
   return namedMs === wallMs ? readUint16(bytes, at + 6) >= counter : namedMs > wallMs;
 }
 
-/** Converts a name to a short string, for use as a `Map` key. */
-export function textOfName(name: PageName): string {
-  const two = (at: number): number => readUint16(name, at);
-  return String.fromCharCode(two(0), two(2), two(4), two(6), two(8), two(10), two(12));
-}
-
 export interface NewPage {
   readonly name: PageName;
   readonly bytes: Uint8Array;

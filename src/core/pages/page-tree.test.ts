@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { StoredPages } from '../../../test/support/pages/stored-pages.ts';
+import { textOfName, StoredPages } from '../../../test/support/pages/stored-pages.ts';
 import { compareBytes } from '../bytes.ts';
 import type { PageLimits } from './page-cut.ts';
-import { textOfName, type PageName } from './page-name.ts';
+import type { PageName } from './page-name.ts';
 import { MissingPages, pageLimits, PageTree, type PageSource } from './page-tree.ts';
 import type { Entry, Page } from './page.ts';
 import { keyOfName } from './tree-keys.ts';

@@ -37,7 +37,8 @@ import {
   type TreePage,
   type TreesPage,
 } from './page.ts';
-import { textOfName, type NewPages, type PageName } from './page-name.ts';
+import { PageMap } from './page-map.ts';
+import type { NewPages, PageName } from './page-name.ts';
 
 /** Looks up pages that are in memory. */
 export interface PageSource {
@@ -486,14 +487,15 @@ interface PositionRange {
 
 /** Collects the names of missing pages, so that all of them can be fetched at once. */
 class MissingNames {
-  readonly #names = new Map<string, PageName>();
+  /** Undefined until a page is missing, which is rare. */
+  #names: PageMap<PageName> | undefined;
 
   get isAny(): boolean {
-    return this.#names.size > 0;
+    return this.#names !== undefined;
   }
 
   get isFull(): boolean {
-    return this.#names.size >= missingMax;
+    return (this.#names?.size ?? 0) >= missingMax;
   }
 
   try<Result>(read: () => Result): Result | undefined {
@@ -502,13 +504,13 @@ class MissingNames {
       return read();
     } catch (error) {
       if (!(error instanceof MissingPages)) throw error;
-      for (const name of error.names) this.#names.set(textOfName(name), name);
+      for (const name of error.names) (this.#names ??= new PageMap()).set(name, name);
       return undefined;
     }
   }
 
   check(): void {
-    if (this.#names.size > 0) throw new MissingPages([...this.#names.values()]);
+    if (this.#names !== undefined) throw new MissingPages(this.#names.values());
   }
 }
 

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 
 import { compareBytes } from '../bytes.ts';
 import { StoreError } from '../errors.ts';
-import { NewPages, textOfName } from './page-name.ts';
+import { NewPages } from './page-name.ts';
 import {
   decodePage,
   encodePage,
@@ -16,6 +16,7 @@ import {
   type TreePage,
 } from './page.ts';
 import { decodeTreeValue, encodeTreeValue, namesBelow } from './tree-value.ts';
+import { textOfName } from '../../../test/support/pages/stored-pages.ts';
 
 const record = <Fields>(fields: {
   [Name in keyof Fields]: fc.Arbitrary<Fields[Name]>;

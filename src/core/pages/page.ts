@@ -14,6 +14,7 @@
  * all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
  */
 
+import { takeBytes } from '../byte-pool.ts';
 import { compareBytes, copyShort, readUint48, writeUint48 } from '../bytes.ts';
 import { StoreError } from '../errors.ts';
 import type { HlcTime } from '../hybrid-logical-clock.ts';
@@ -387,7 +388,7 @@ class PageWriter {
   #end = 0;
 
   constructor(length: number) {
-    this.#bytes = new Uint8Array(length);
+    this.#bytes = takeBytes(length);
   }
 
   /** Copies the pending range, and returns the encoded page. */

@@ -6,9 +6,10 @@
  * of a multi-key transaction share.
  */
 
-import { textOfName, type PageName } from '../../core/pages/page-name.ts';
+import { PageMap } from '../../core/pages/page-map.ts';
+import type { PageName } from '../../core/pages/page-name.ts';
 import { decodePage, isInnerPage, type Page } from '../../core/pages/page.ts';
-import { tokenOfTree, type TreeName } from '../../core/pages/tree-name.ts';
+import type { TreeName } from '../../core/pages/tree-name.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 
 /** Maximum cached inner pages (about 6 MiB). Enough for a tree with a million entries, plus a few smaller trees. */
@@ -17,18 +18,15 @@ const innerMax = 4_096;
 const leavesMax = 1_024;
 /** The maximum size of a cached page. Only pages with large entry names or values exceed it. */
 const bytesMax = 2_048;
+/** Cached pages are copied into slabs of this size, since allocating a separate array for each page would cost more than decoding it. */
+const slabBytes = 64 * 1024;
 
 export class PageCache {
-  readonly #inner = new LatelyUsed(innerMax);
-  readonly #leaves = new LatelyUsed(leavesMax);
-
-  /** The most recently accessed tree. Its part of the cache key is reused, because consecutive reads usually go to the same tree. */
-  #tree: TreeName | undefined;
-  #textOfTree = '';
+  readonly #inner = new RecentPages(innerMax);
+  readonly #leaves = new RecentPages(leavesMax);
 
   get(tree: TreeName, name: PageName): Page | undefined {
-    const text = this.#textOf(tree, name);
-    const bytes = this.#inner.get(text) ?? this.#leaves.get(text);
+    const bytes = this.#inner.get(tree, name) ?? this.#leaves.get(tree, name);
     return bytes && decodePage(bytes);
   }
 
@@ -38,49 +36,54 @@ export class PageCache {
    */
   keep(tree: TreeName, { key: name, version: { value } }: StoredRecord): Uint8Array {
     if (value.length > bytesMax) return value;
-    // Copy the bytes, since they may be a view of a much larger buffer.
-    const bytes = value.slice();
-    (isInnerPage(bytes) ? this.#inner : this.#leaves).add(this.#textOf(tree, name), bytes);
-    return bytes;
-  }
-
-  /** The cache key of a page: its name, followed by the token of its tree. */
-  #textOf(tree: TreeName, name: PageName): string {
-    if (tree !== this.#tree) {
-      const { high, low } = tokenOfTree(tree);
-      this.#tree = tree;
-      this.#textOfTree = String.fromCharCode(high >>> 16, high & 0xffff, low >>> 16, low & 0xffff);
-    }
-    return textOfName(name) + this.#textOfTree;
+    return (isInnerPage(value) ? this.#inner : this.#leaves).add(tree, name, value);
   }
 }
 
 /**
- * An approximate LRU cache with two generations. A hit copies the entry to the newer generation. When the newer generation is full, the
- * entire older one is dropped.
+ * An approximate LRU cache with two generations. A hit copies the page to the newer generation. When the newer generation is full, the
+ * entire older one is dropped, and with it the slabs that hold its pages.
  */
-class LatelyUsed {
+class RecentPages {
   readonly #max: number;
-  #newer = new Map<string, Uint8Array>();
-  #older = new Map<string, Uint8Array>();
+  #newer = new PageMap<Uint8Array>();
+  #older = new PageMap<Uint8Array>();
+  /** The number of pages copied into the slabs of the newer generation. A page that is added twice counts twice. */
+  #copies = 0;
+  #slab = new Uint8Array(0);
+  #slabUsed = 0;
 
   constructor(max: number) {
     this.#max = max;
   }
 
-  get(name: string): Uint8Array | undefined {
-    const newer = this.#newer.get(name);
+  get(tree: TreeName, name: PageName): Uint8Array | undefined {
+    const newer = this.#newer.get(name, tree);
     if (newer !== undefined) return newer;
-    const older = this.#older.get(name);
-    if (older !== undefined) this.add(name, older);
-    return older;
+    const older = this.#older.get(name, tree);
+    return older && this.add(tree, name, older);
   }
 
-  add(name: string, bytes: Uint8Array): void {
-    if (this.#newer.size >= this.#max / 2) {
+  /** Caches a copy of a page, since `name` and `bytes` may be views of a much larger buffer. Returns the copy. */
+  add(tree: TreeName, name: PageName, bytes: Uint8Array): Uint8Array {
+    if (this.#copies++ >= this.#max / 2) {
       this.#older = this.#newer;
-      this.#newer = new Map();
+      this.#newer = new PageMap();
+      this.#copies = 1;
     }
-    this.#newer.set(name, bytes);
+    const copy = this.#copy(bytes);
+    this.#newer.set(this.#copy(name), copy, tree);
+    return copy;
+  }
+
+  #copy(bytes: Uint8Array): Uint8Array {
+    if (this.#slabUsed + bytes.length > this.#slab.length) {
+      this.#slab = new Uint8Array(slabBytes);
+      this.#slabUsed = 0;
+    }
+    const start = this.#slabUsed;
+    this.#slabUsed += bytes.length;
+    this.#slab.set(bytes, start);
+    return this.#slab.subarray(start, this.#slabUsed);
   }
 }

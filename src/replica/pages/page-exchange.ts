@@ -7,7 +7,8 @@ import type { NodeId } from '../../core/config.ts';
 import { equalBytes } from '../../core/bytes.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
-import { textOfName, type PageName } from '../../core/pages/page-name.ts';
+import { PageMap } from '../../core/pages/page-map.ts';
+import type { PageName } from '../../core/pages/page-name.ts';
 import { tokenOfTree, type TreeName } from '../../core/pages/tree-name.ts';
 import { verifyRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
@@ -74,21 +75,26 @@ export class PageExchange implements PageSources {
    * key's replicas in other regions. Returns the pages that were found. Never rejects.
    */
   async fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]> {
-    const found: StoredRecord[] = [];
-    const missing = new Map(names.map((name) => [textOfName(name), name]));
+    const found = new PageMap<StoredRecord>();
+    let missing = names;
     for (const { peer, calls } of this.#sources(tree)) {
-      while (missing.size > 0) {
-        const names = [...missing.values()].slice(0, pagesPerRequest);
-        const records = await this.#ask(peer, calls, tree, names);
-        const wanted = records.filter((record) => missing.delete(textOfName(record.key)));
-        found.push(...wanted);
-        if (wanted.length === 0) break;
+      while (missing.length > 0) {
+        const asked = missing.slice(0, pagesPerRequest);
+        const received = new PageMap<StoredRecord>();
+        for (const record of await this.#ask(peer, calls, tree, asked)) received.set(record.key, record);
+        const left = asked.filter((name) => {
+          const record = received.get(name);
+          if (record !== undefined) found.set(name, record);
+          return record === undefined;
+        });
+        if (left.length === asked.length) break;
+        missing = [...left, ...missing.slice(asked.length)];
       }
-      if (missing.size === 0) break;
+      if (missing.length === 0) break;
     }
-    this.#options.observer.count('pages.fetched', found.length);
-    if (missing.size > 0) this.#options.observer.count('pages.not-found', missing.size);
-    return found;
+    this.#options.observer.count('pages.fetched', found.size);
+    if (missing.length > 0) this.#options.observer.count('pages.not-found', missing.length);
+    return found.values();
   }
 
   #sources(tree: TreeName): readonly Source[] {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { crc32 } from '../../core/crc32.ts';
 import { compareBytes } from '../../core/bytes.ts';
-import { NewPages, textOfName, versionName } from '../../core/pages/page-name.ts';
+import { NewPages, versionName } from '../../core/pages/page-name.ts';
 import { encodePage } from '../../core/pages/page.ts';
 import { noPages, pageLimits, PageTree } from '../../core/pages/page-tree.ts';
 import { decodeTreeValue, encodeTreeValue } from '../../core/pages/tree-value.ts';
@@ -11,6 +11,7 @@ import { treeName } from '../../core/pages/tree-name.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { PageCache } from './page-cache.ts';
 import { TreePages, withPages } from './tree-pages.ts';
+import { textOfName } from '../../../test/support/pages/stored-pages.ts';
 
 test('pages that were just written are available, although the disk may not have them yet', () => {
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };

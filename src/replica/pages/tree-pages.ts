@@ -6,7 +6,8 @@
  * after page runs a few times, instead of once for each page.
  */
 
-import { textOfName, type PageName } from '../../core/pages/page-name.ts';
+import { PageMap } from '../../core/pages/page-map.ts';
+import type { PageName } from '../../core/pages/page-name.ts';
 import { PageTree, type PageSource } from '../../core/pages/page-tree.ts';
 import { decodePage, namesIn, type Page } from '../../core/pages/page.ts';
 import { treeName, type TreeName } from '../../core/pages/tree-name.ts';
@@ -57,8 +58,8 @@ export class TreePages implements PageSource {
   readonly name: TreeName;
   readonly value: TreeValue;
   readonly #sources: PageSources;
-  readonly #decoded = new Map<string, Page>();
-  readonly #missing = new Map<string, PageName>();
+  readonly #decoded = new PageMap<Page>();
+  #missing = new PageMap<PageName>();
   #loads = 0;
 
   constructor(options: {
@@ -83,12 +84,11 @@ export class TreePages implements PageSource {
   }
 
   page(name: PageName): Page | undefined {
-    const text = textOfName(name);
-    const known = this.#decoded.get(text);
+    const known = this.#decoded.get(name);
     if (known !== undefined) return known;
     const page = this.#sources.cache.get(this.name, name) ?? this.#read(name);
-    if (page === undefined) this.#missing.set(text, name);
-    else if (this.#decoded.size < decodedMax) this.#decoded.set(text, page);
+    if (page === undefined) this.#missing.set(name, name);
+    else if (this.#decoded.size < decodedMax) this.#decoded.set(name, page);
     return page;
   }
 
@@ -109,29 +109,28 @@ export class TreePages implements PageSource {
   /** Loads the missing pages, from this disk or from other nodes. False if some page is unavailable. */
   async load(): Promise<boolean> {
     const { store } = this.#sources;
-    const missing = [...this.#missing.values()];
+    const missing = this.#missing.values();
     const more = this.#behindMissing(Math.min(morePagesMax, 2 ** (++this.#loads - loadsWithoutMore)));
-    this.#missing.clear();
+    this.#missing = new PageMap();
     const wanted = [...missing, ...more];
     const held = await Promise.all(wanted.map(async (name) => await store.get(this.name, name)));
     const others = wanted.filter((_, index) => held[index] === undefined);
     const fetched = others.length === 0 ? [] : await this.#sources.fetch(this.name, others);
     for (const record of [...held, ...fetched]) if (record !== undefined) this.#keep(record);
-    return missing.every((name) => this.#decoded.has(textOfName(name)));
+    return missing.every((name) => this.#decoded.has(name));
   }
 
   /** Pages to prefetch: those that follow the missing pages in tree order and are not in memory, wrapping around to the start. */
   #behindMissing(count: number): Iterable<PageName> {
-    const found = new Map<string, PageName>();
+    const found = new PageMap<PageName>();
     let isBehind = false;
     const look = (page: Page): void => {
       for (const name of namesIn(page)) {
         if (found.size >= count) return;
-        const text = textOfName(name);
-        const below = this.#decoded.get(text) ?? this.#sources.cache.get(this.name, name);
-        if (this.#missing.has(text)) isBehind = true;
+        const below = this.#decoded.get(name) ?? this.#sources.cache.get(this.name, name);
+        if (this.#missing.has(name)) isBehind = true;
         else if (below !== undefined) look(below);
-        else if (isBehind) found.set(text, name);
+        else if (isBehind) found.set(name, name);
       }
     };
     for (let pass = 0; pass < 2 && count > 1; pass++) for (const { root } of this.trees) look(root);
@@ -144,7 +143,7 @@ export class TreePages implements PageSource {
   }
 
   #keep(record: StoredRecord): void {
-    this.#decoded.set(textOfName(record.key), decodePage(this.#sources.cache.keep(this.name, record)));
+    this.#decoded.set(record.key, decodePage(this.#sources.cache.keep(this.name, record)));
   }
 }
 

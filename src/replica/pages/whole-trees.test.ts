@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { crc32 } from '../../core/crc32.ts';
-import { NewPages, textOfName, versionName, type PageName } from '../../core/pages/page-name.ts';
+import { NewPages, versionName, type PageName } from '../../core/pages/page-name.ts';
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { decodePage, namesIn, type Entry, type Page } from '../../core/pages/page.ts';
 import { treeName, type TreeName } from '../../core/pages/tree-name.ts';
@@ -16,6 +16,7 @@ import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import { WholeTrees } from './whole-trees.ts';
+import { textOfName } from '../../../test/support/pages/stored-pages.ts';
 
 const key = new TextEncoder().encode('board');
 const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };

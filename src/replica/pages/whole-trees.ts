@@ -11,7 +11,8 @@
  * started, it accepts only whole trees.
  */
 
-import { textOfName, type PageName } from '../../core/pages/page-name.ts';
+import { PageMap } from '../../core/pages/page-map.ts';
+import type { PageName } from '../../core/pages/page-name.ts';
 import { decodePage, namesInBytes, partsIn, type Page, type PagePart } from '../../core/pages/page.ts';
 import { treeName, type TreeName } from '../../core/pages/tree-name.ts';
 import { decodeTreeValue, splitTreeValue } from '../../core/pages/tree-value.ts';
@@ -33,7 +34,7 @@ const storedMax = 1_024;
 type PageSupply = Pick<PageSources, 'fetch'> & { readonly store: PageStore };
 
 /** The pages that were received together with a version, keyed by page name. */
-type GivenPages = ReadonlyMap<string, StoredRecord>;
+type GivenPages = Pick<PageMap<StoredRecord>, 'get' | 'has'>;
 
 export class WholeTrees {
   readonly #exchange: PageSupply;
@@ -65,7 +66,7 @@ export class WholeTrees {
     const stored = this.#stored.get(name);
     const from = stored !== undefined && fateOf(stored, record, 0) === 'took-effect' ? stored : undefined;
     const isHere = (page: PageName): boolean => {
-      const record = given.get(textOfName(page));
+      const record = given.get(page);
       if (record === undefined) return this.#exchange.store.has(name, page);
       return namesInBytes(record.version.value, from).every(isHere);
     };
@@ -114,8 +115,8 @@ export class WholeTrees {
     const missing = names.filter((name) => !store.has(tree, name));
     for (let from = 0; from < missing.length; from += pagesPerRequest) {
       const wanted = missing.slice(from, from + pagesPerRequest);
-      const records = wanted.flatMap((name) => given.get(textOfName(name)) ?? []);
-      const others = wanted.filter((name) => !given.has(textOfName(name)));
+      const records = wanted.flatMap((name) => given.get(name) ?? []);
+      const others = wanted.filter((name) => !given.has(name));
       if (others.length > 0) records.push(...(await this.#exchange.fetch(tree, others)));
       if (records.length < wanted.length) return false;
       const below = records.flatMap((record) => namesInBytes(record.version.value));
@@ -160,7 +161,7 @@ export class WholeTrees {
   }
 
   async #mendParts(tree: TreeName, parts: readonly PagePart[]): Promise<boolean> {
-    if (!(await this.#bring(tree, namesOf(parts), new Map()))) return false;
+    if (!(await this.#bring(tree, namesOf(parts), new PageMap()))) return false;
     for (const { name, pages } of parts) {
       // A subtree of one page is a leaf.
       if (pages === 1) continue;
@@ -174,7 +175,7 @@ export class WholeTrees {
   async #read(tree: TreeName, name: PageName): Promise<Page | undefined> {
     const { store } = this.#exchange;
     let record = await store.get(tree, name);
-    if (record === undefined && (await this.#bring(tree, [name], new Map())))
+    if (record === undefined && (await this.#bring(tree, [name], new PageMap())))
       record = await store.get(tree, name);
     return record && decodePage(record.version.value);
   }
@@ -200,12 +201,12 @@ export class WholeTrees {
 
   /** Stores pages that arrive ahead of their version. Skips any page whose descendants are not all present. Never rejects. */
   async keep(pages: readonly RunPage[]): Promise<void> {
-    const given = new Set<string>();
+    const given = new PageMap<true>();
     const kept = pages.filter(({ tree, record }) => {
       const isHere = (name: PageName): boolean =>
-        given.has(tree + textOfName(name)) || this.#exchange.store.has(tree, name);
+        given.has(name, tree) || this.#exchange.store.has(tree, name);
       if (!namesInBytes(record.version.value).every(isHere)) return false;
-      given.add(tree + textOfName(record.key));
+      given.set(record.key, true, tree);
       return true;
     });
     // A failure is harmless: missing pages are fetched when their version is stored.
@@ -223,6 +224,7 @@ function namesOf(parts: readonly PagePart[]): readonly PageName[] {
 }
 
 function givenOf(tree: TreeName, pages: readonly RunPage[]): GivenPages {
-  const ofTree = pages.filter((page) => page.tree === tree);
-  return new Map(ofTree.map(({ record }) => [textOfName(record.key), record]));
+  const given = new PageMap<StoredRecord>();
+  for (const page of pages) if (page.tree === tree) given.set(page.record.key, page.record);
+  return given;
 }

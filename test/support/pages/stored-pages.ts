@@ -1,6 +1,6 @@
 /** Pages in memory, as a store keeps them: written once, under names that are used once. */
 
-import { NewPages, textOfName, type PageName } from '../../../src/core/pages/page-name.ts';
+import { NewPages, type PageName } from '../../../src/core/pages/page-name.ts';
 import type { PageLimits } from '../../../src/core/pages/page-cut.ts';
 import { PageTree, type PageSource } from '../../../src/core/pages/page-tree.ts';
 import { decodePage, isTreePage, namesIn, type Page } from '../../../src/core/pages/page.ts';
@@ -44,4 +44,9 @@ export class StoredPages implements PageSource {
       return [bytes, ...this.below(decodePage(bytes))];
     });
   }
+}
+
+/** A page name as a string, for sets and comparisons in tests. */
+export function textOfName(name: Uint8Array): string {
+  return name.join();
 }

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 
 import { crc32 } from '../../../src/core/crc32.ts';
-import { textOfName, versionName, type PageName } from '../../../src/core/pages/page-name.ts';
+import { versionName, type PageName } from '../../../src/core/pages/page-name.ts';
 import { treeName } from '../../../src/core/pages/tree-name.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type RunPage } from '../../../src/core/record/entry-run.ts';
@@ -14,6 +14,7 @@ import { encodeRecord, type StoredRecord } from '../../../src/core/record/record
 import type { Store } from '../../../src/storage/store.ts';
 import { recordOf } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
+import { textOfName } from '../pages/stored-pages.ts';
 
 const key = recordOf({ key: 'board' });
 const tree = treeName(key.token, versionName({ wallMs: 1, counter: 0, actor: 'n1.a' }));

@@ -1,0 +1,67 @@
+/**
+ * A map whose keys are the names (ids) of B+tree pages.
+ *
+ * V8 interns every string that is used as a `Map` key, in the old generation, which made page lookups a large part of an update of a tree.
+ * So this map is keyed by a small integer hash of the name, and chains the names that collide.
+ */
+
+import { equalBytes } from '../bytes.ts';
+import type { PageName } from './page-name.ts';
+
+interface Link<Value> {
+  readonly name: PageName;
+  readonly tree: string;
+  value: Value;
+  next: Link<Value> | undefined;
+}
+
+/** Names are unique only within one tree, so a map with pages of several trees must be given `tree`. Stored names must not be modified. */
+export class PageMap<Value> {
+  readonly #chains = new Map<number, Link<Value>>();
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get(name: PageName, tree = ''): Value | undefined {
+    return find(this.#chains.get(hashOf(name)), name, tree)?.value;
+  }
+
+  has(name: PageName, tree = ''): boolean {
+    return find(this.#chains.get(hashOf(name)), name, tree) !== undefined;
+  }
+
+  set(name: PageName, value: Value, tree = ''): void {
+    const hash = hashOf(name);
+    const first = this.#chains.get(hash);
+    const link = find(first, name, tree);
+    if (link !== undefined) link.value = value;
+    else {
+      this.#chains.set(hash, { name, tree, value, next: first });
+      this.#size++;
+    }
+  }
+
+  /** The values in insertion order, except for those whose names collide. */
+  values(): Value[] {
+    const values: Value[] = [];
+    for (const first of this.#chains.values())
+      for (let link: Link<Value> | undefined = first; link !== undefined; link = link.next)
+        values.push(link.value);
+    return values;
+  }
+}
+
+function find<Value>(first: Link<Value> | undefined, name: PageName, tree: string): Link<Value> | undefined {
+  let link = first;
+  while (link !== undefined && !(equalBytes(link.name, name) && link.tree === tree)) link = link.next;
+  return link;
+}
+
+/** FNV-1a, cut to 30 bits so that V8 stores the result without allocating. */
+function hashOf(name: PageName): number {
+  let hash = 0x811c_9dc5 | 0;
+  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ (name[at] ?? 0), 0x0100_0193);
+  return hash >>> 2;
+}
