@@ -73,13 +73,13 @@ export class SimulatedCluster {
     this.#nodeNamed(node).crash({ kind: 'killed', unsynced: 'lose' });
   }
 
-  /** Cuts the power of `node`, or of all nodes simultaneously if it is omitted. Unsynced data is lost. */
+  /** Cuts the power of `node`. If `node` is omitted, cuts the power of all nodes simultaneously. Unsynced data is lost. */
   losePower(node?: string): void {
     if (node === undefined) this.#cluster.powerLoss('lose');
     else this.#nodeNamed(node).crash({ kind: 'powerLost', unsynced: 'lose' });
   }
 
-  /** Starts `node`, or every node that is down if it is omitted. Resolves once they are serving. */
+  /** Starts `node`. If `node` is omitted, starts every node that is down. Resolves once those nodes are serving. */
   async restart(node?: string): Promise<void> {
     const nodes = node === undefined ? this.#cluster.nodes : [this.#nodeNamed(node)];
     if (await this.#cluster.startAll(startWithinMicros, nodes)) return;

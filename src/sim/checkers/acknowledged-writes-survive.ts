@@ -2,8 +2,8 @@
  * Checks that an acknowledged write is readable again once its replicas are available, despite all faults in between.
  *
  * After the last fault and a quiet phase, every key is read. The result must be the acknowledged write with the highest dot (version id),
- * or a later version. So a deleted key must also stay deleted. Writes that the configured durability level allows a power loss to destroy
- * (`losses-stay-within-the-level.ts`) are exempt.
+ * or a later version. So a deleted key must also stay deleted. A write is exempt if the configured durability level allows it to be lost in
+ * a power loss (`losses-stay-within-the-level.ts`).
  */
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';

@@ -28,7 +28,7 @@ export function whatHasGoneStaysAway(evidence: {
     const { dot } = outcome.version;
     const cut = evidence.cuts.findLast(({ micros }) => micros < read.startMicros);
     if (cut === undefined || dot.wallMs > cut.cutMs) return [];
-    const message = `read #${read.id} at ${read.node} returned ${formatDot(dot)}, but all versions up to ${cut.cutMs} had been evicted`;
+    const message = `read #${read.id} at ${read.node} returned ${formatDot(dot)}, but all versions with timestamps up to ${cut.cutMs} had been evicted`;
     return [{ guarantee: 'what-has-gone-stays-away', key: read.key, message }];
   });
 }

@@ -69,7 +69,7 @@ function forks(operations: readonly ListOperation[]): string[] {
   return messages;
 }
 
-/** Finds stale replies: a request returned an older version than another request that had finished before it started. */
+/** Finds stale replies: a request returned an older version than an earlier, already finished request had returned. */
 function goesBack(operations: readonly ListOperation[]): string[] {
   const told = toldOf(operations);
   const byStart = told.toSorted((left, right) => left.startMicros - right.startMicros);
@@ -88,7 +88,7 @@ function goesBack(operations: readonly ListOperation[]): string[] {
     if (newest === undefined || compareDots(operation.shown.dot, newest.shown.dot) >= 0) continue;
     messages.push(
       `#${operation.id} (${operation.kind}) returned ${formatDot(operation.shown.dot)} although #${newest.id} had returned ` +
-        `${formatDot(newest.shown.dot)} before it started`,
+        `${formatDot(newest.shown.dot)} before #${operation.id} started`,
     );
   }
   return messages;

@@ -1,6 +1,6 @@
 /**
- * Checks that an actor (a node's identity as a writer) gives each write a later timestamp than its earlier writes, across restarts and
- * jumps of the wall clock, and never reuses a dot (version id). A node whose disk was lost or rolled back is a new actor.
+ * Checks that an actor (a node's identity as a writer) issues increasing timestamps and never reuses a dot (version id). This must hold
+ * across restarts and jumps of the wall clock. A node whose disk was lost or rolled back is a new actor.
  */
 
 import { formatDot } from '../../core/record/dot.ts';

@@ -14,8 +14,8 @@ import type { Violation } from './broken-promise.ts';
 const guarantee = 'losses-stay-within-the-level';
 
 /**
- * Whether at least W replicas of a write may have lost it, either in a power loss or because they are `frail` (their disks may lose even
- * fsynced data).
+ * Whether at least W replicas may have lost a write, either in a power loss or because they are `frail`. A frail node's disk may lose even
+ * fsynced data.
  */
 export function mayBeLostToPower(
   write: WriteOperation,

@@ -46,8 +46,8 @@ export interface NetworkLoad {
 /** Maximum timers on an idle node: one per background loop, one for its clock, and hinted-handoff timers for each member. */
 const quietTimersMax = (nodes: number): number => 8 + 3 * nodes;
 /**
- * Maximum watches on an idle node. A Redis frontend watches the keys that store its settings, on their replicas. Each watch is a pending
- * peer call with timers on both nodes.
+ * Maximum watches on an idle node. A Redis frontend stores its settings in keys, and watches the replicas of those keys for changes. Each
+ * watch is a pending peer call with timers on both nodes.
  */
 const watchesMax = (nodes: number): number => 2 * nodes;
 const timersOfWatch = 3;
@@ -71,7 +71,7 @@ const callsPerClient = 1_000;
 /** The default for `LoadBounds.requestsOfClient`. */
 const requestsOfClientUsually = 4;
 
-/** Reports every bound that was exceeded during a run. It is enough to pass the peak samples. */
+/** Reports every bound that was exceeded during a run. `samples` needs to contain only the peak samples. */
 export function nothingPilesUp(evidence: {
   readonly samples: readonly LoadSample[];
   readonly bounds: LoadBounds;

@@ -3,8 +3,8 @@
  *
  * - A write takes effect at most once.
  * - An acknowledged plain write or delete is overwritten only by a client write that may have a later timestamp. That excludes any write
- *   that finished before the overwritten write began, allowing for clock skew. Failed conditions, reads, recovery and cache renewals do not
- *   count as client writes.
+ *   that finished before the overwritten write began, allowing for clock skew. Failed conditions, reads and recovery do not count as client
+ *   writes. Nor does the rewrite that protects a cached value from eviction.
  * - A weak write (acknowledged at `w=1`, or possibly only by hints) can take effect late. It can lose to an atomic update that never saw
  *   it. It can also overwrite a later atomic update, if the two are no further apart than the clock skew. Neither happens to a write that a
  *   quorum acknowledged. A weak delete wins over later updates that only set an expiry.

@@ -29,7 +29,7 @@ export function stampsFollowTime(evidence: {
       const { operation } = before;
       const message =
         `#${operation.id} got the timestamp ${formatDot(before.dot)} from ${operation.node}, but #${write.id}, which began ` +
-        `${Math.floor((write.startMicros - before.micros) / 1_000)} ms after it finished, got the earlier timestamp ${formatDot(dot)}`;
+        `${Math.floor((write.startMicros - before.micros) / 1_000)} ms after #${operation.id} finished, got the earlier timestamp ${formatDot(dot)}`;
       broken.push({ guarantee, key, message });
     }
   }

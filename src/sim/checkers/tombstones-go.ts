@@ -1,6 +1,6 @@
 /**
- * Checks that tombstones are purged. Once repair has finished and the tombstone GC watermark has passed the last delete, no node holds a
- * tombstone, and after compaction no log file contains a tombstone.
+ * Checks that tombstones are purged. The check applies once repair has finished and the tombstone GC watermark has passed the last delete.
+ * No node may then hold a tombstone, and after compaction no log file may contain one.
  */
 
 import type { NodeId } from '../../core/config.ts';

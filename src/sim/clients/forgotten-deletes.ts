@@ -1,8 +1,8 @@
 /**
  * Accounts for reads that found neither a value nor a tombstone, which happens once tombstone GC has purged the tombstone.
  *
- * If the key was already known to have a version, such a read is treated as having seen a delete. That delete is the newest version known
- * when the read began, if that version is a delete. Otherwise it is the earliest subsequent delete that may have taken effect. The read is
+ * If the key was already known to have a version, such a read is treated as having seen a delete. If the newest version known at the start
+ * of the read is a delete, that delete is chosen. Otherwise the choice is the earliest later delete that may have taken effect. The read is
  * dropped from the history if no client learned the timestamp of that delete, or if Paxos may have applied a late, unacknowledged delete
  * (see `mayBeDeletedLate`). If no delete explains the read, it stays unchanged, so that the checkers report it.
  */
@@ -22,7 +22,7 @@ import {
 
 /**
  * Returns the operations in the same order, with each read of a purged tombstone attributed to a delete. `others` are the operations of
- * other clients. They may include the delete, but their results do not count as known versions.
+ * other clients. A read may be attributed to a delete in `others`, but the results of those operations do not count as known versions.
  */
 export function withForgottenDeletes<Kind extends Operation>(
   operations: readonly Kind[],

@@ -1,10 +1,10 @@
 /**
  * Clients that transfer amounts between the accounts of a bank, through any node. Each transfer is one transaction that updates two
- * accounts and appends to a log. The log is sometimes renamed, and unrelated keys are created, deleted and left to expire. The keys of a
- * bank are in one key group (keys that share a `{hash tag}`), in several groups, or in no group.
+ * accounts and appends to the bank's transfer log. The log's key is sometimes renamed, and unrelated keys are created, deleted and left to
+ * expire. The keys of a bank are in one key group (keys that share a `{hash tag}`), in several groups, or in no group.
  *
- * A read-only transaction on the log and the accounts checks the invariant: every balance follows from the transfers in the log. If it
- * holds, each transfer took effect exactly once, and no client saw a partial transaction.
+ * A read-only transaction on the log and the accounts checks the invariant: every balance follows from the transfers in the log. If the
+ * invariant holds, each transfer took effect exactly once, and no client saw a partial transaction.
  */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
@@ -77,7 +77,7 @@ export class Transfers {
     }
   }
 
-  /** Resolves once key groups are enabled on some node. */
+  /** Waits until key groups are enabled on some node. Resolves to false on timeout. */
   async whenBegun(withinMicros: number): Promise<boolean> {
     const [group] = transferGroups;
     const { cluster } = this.#options;

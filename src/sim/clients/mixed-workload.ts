@@ -19,8 +19,8 @@ const writesPerBurstMax = 2;
 /** Each key uses one kind of blind write, one kind of delete, and up to this many other request kinds. */
 const furtherKindsMax = 3;
 /**
- * Upper bounds for the pause between the requests of a burst; each pause picks one at random. They span the round-trip times of fast and
- * slow networks, and typical clock skew.
+ * Upper bounds for the pause between the requests of a burst. Each pause uses one of these bounds, chosen at random. The bounds cover the
+ * round-trip times of fast and slow networks, and typical clock skew.
  */
 const gapsMicros = [1_000, 10_000, 100_000, 1_000_000];
 const lookAfterMicrosMax = 1_000_000;
@@ -97,7 +97,8 @@ class KeyUser {
     const random = this.#random;
     const { sleep } = this.#client.cluster;
     await sleep(afterMicros);
-    // A read may trigger a read repair or a cache renewal, which then races with the writes.
+    // A read may trigger a read repair or, in a cache, a rewrite that keeps the value from being evicted. Either then races with the
+    // writes.
     const sent = random.below(2) === 0 ? [this.send('get')] : [];
     for (let left = random.between(1, writesPerBurstMax); left > 0; left--) {
       if (random.below(3) === 0) await Promise.all(sent);

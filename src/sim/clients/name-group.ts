@@ -1,4 +1,7 @@
-/** A simulated operator who adds a key group while clients write its keys (`mini-dynamo settings --groups`). */
+/**
+ * A simulated operator who runs `mini-dynamo settings --groups` to add a key group (a set of keys that are stored in one record).
+ * Meanwhile, clients are writing the group's keys.
+ */
 
 import { errorMessageOf } from '../../core/errors.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';

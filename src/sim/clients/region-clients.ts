@@ -31,7 +31,7 @@ export class RegionClients {
     this.#client = new SimClient({ ...options, random: options.random.fork('travel') });
   }
 
-  /** Performs `writes` writes, and waits after each until it has been replicated to another region. */
+  /** Performs the given number of writes. After each write, waits until it has been replicated to another region. */
   async writeInBoth(writes: number): Promise<void> {
     const { world, cluster, keys } = this.#options;
     const random = this.#options.random.fork('writes');

@@ -25,7 +25,7 @@ const key = new TextEncoder().encode(keyText);
 
 interface Write {
   readonly id: number;
-  /** The ids of the values that the client read before this write, which the write therefore replaces. */
+  /** The ids of the values that this write replaces: those that the client had read before writing. */
   readonly replaces: readonly number[];
   readonly isDelete: boolean;
   isAcknowledged: boolean;

@@ -16,7 +16,9 @@ const aroundExpiryMicros = 20_000;
 /** Longest time that a client waits for an expiry. */
 const expiryWaitMicrosMax = 1_000_000;
 
-/** The range of timeouts for clients with `areImpatient`. These timeouts are shorter than the injected process pauses. */
+/**
+ * The range of client timeouts when the `areImpatient` option is set. These timeouts are shorter than the longest injected process pauses.
+ */
 export const impatientMicrosMin = 100_000;
 const impatientMicrosMax = 1_000_000;
 

@@ -1,6 +1,6 @@
 /**
- * Records, just before a power loss, which data it may destroy. That follows from the time of the log's oldest unsynced write, which the
- * simulated disk tracks.
+ * Records which data a power loss may destroy. The simulated disk tracks the time of the log's oldest unsynced write, and only data written
+ * since then is at risk.
  */
 
 import type { NodeId } from '../../core/config.ts';
