@@ -43,8 +43,8 @@ const service = 'lists';
 export const homeRequests: Scenario = { name: 'home-requests', rarePaths, planFrom, play };
 
 /**
- * Removes upgrades and large clock jumps from the random plan. A list can move only after the clocks of its new home region have caught up
- * with the list's timestamps, which would take hours after such a jump.
+ * Removes upgrades and large clock jumps from the random plan. A list can change its home region only after the new region's clocks have
+ * caught up with the list's timestamps. After a large jump, that would take hours.
  */
 function planFrom(drawn: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withMajorityReads(drawn);
@@ -166,8 +166,8 @@ class DistantLists {
   }
 
   /**
-   * Sends an update to the key's home region, according to the node that received the request. One update in twenty is deliberately sent to
-   * the wrong region.
+   * Sends an update to the region that the receiving node believes to be the key's home. One update in twenty is deliberately sent to the
+   * wrong region.
    */
   async #ask(
     api: NodeApi,

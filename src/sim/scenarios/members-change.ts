@@ -3,9 +3,10 @@
  * removes a dead member, or both.
  *
  * Clients write during faults. Then one node dies, and other nodes store hints for it. All nodes are stopped and restarted with a new nodes
- * file, and faults resume. This happens twice. All data stored on or hinted for a key's former replicas must reach its current replicas.
+ * file, and faults resume. This happens twice. A key's current replicas must receive all data that its former replicas stored, and all
+ * hints for those former replicas.
  *
- * Then a minority of the nodes is partitioned away, and the majority removes them while clients write and delete on both sides. Under
+ * Then a minority of the nodes is partitioned away. The majority removes those nodes, while clients write and delete on both sides. Under
  * `sloppy` quorums, each side acknowledges writes independently. The removed nodes reconnect, hand over their records, and exit. Clusters
  * that are too small to lose a member skip the removals.
  *
@@ -40,13 +41,13 @@ const changes = 2;
 /** Maximum members added per change. It is above 1, so that several replicas of a key can change at the same time. */
 const addedMax = 3;
 /**
- * Time allowed for hints to drain. Nodes check every ten seconds for hints whose target is no longer a replica, and hand them over with
- * pauses of up to ten seconds.
+ * Time allowed for hints to drain. Every ten seconds, a node looks for hints whose target is no longer a replica. It hands these hints over
+ * with pauses of up to ten seconds.
  */
 const drainWithinMicros = 60_000_000;
-/** Time allowed for a removed member to hand over all its records after it reconnects, even if it crashes once. */
+/** Time allowed for a removed member to reconnect and hand over all its records, even if it crashes once. */
 const returnWithinMicros = 120_000_000;
-/** Maximum time for which members stay partitioned after their removal. */
+/** Maximum time that removed members stay cut off from the cluster after their removal. */
 const cutOffMicrosMax = 20_000_000;
 /** Operations per client while nodes are dead or partitioned: enough to generate hints for them. */
 const operationsWithoutOne = 15;

@@ -24,7 +24,7 @@ const channel = new TextEncoder().encode('news');
 const publishers = 4;
 const runsOfPublisher = 12;
 /**
- * Time for the cluster to settle. It exceeds both a node's timeout for a lost message and the time that the node needs to reconnect to its
+ * Time for the cluster to settle. It is longer than a node waits for a lost message, and longer than a node needs to reconnect to its
  * peers.
  */
 const restMicros = 15_000_000;

@@ -1,15 +1,17 @@
 /**
  * Scenario: membership changes while clients write. Nodes join, leave, die permanently, are replaced, or change weight. Some nodes are
- * removed while they are only unreachable, and later come back. Membership plans are applied through any node and sometimes cancelled.
- * Meanwhile nodes crash, and disks and networks fail, as chosen by the seed. A cluster that is too small to lose a member grows first.
+ * removed while they are unreachable but still alive, and later come back. Membership plans are applied through any node and sometimes
+ * cancelled. Meanwhile nodes crash, and disks and networks fail, as chosen by the seed. A cluster that is too small to lose a member grows
+ * first.
  *
- * No acknowledged write may be missing at the end. Under a strict quorum no write may be missing at any time, and reads must be monotonic.
- * Some clients append to lists by atomic updates, and no update may be lost or duplicated. Other clients write to a key that keeps
- * siblings, and none of those writes may be lost. Still others transfer amounts between the keys of a key group. In many runs, existing
- * keys are also migrated into a new key group.
+ * No acknowledged write may be missing at the end. Under a strict quorum none may be missing at any time, and reads must be monotonic. Some
+ * clients append to lists by atomic updates, and no update may be lost or duplicated. Other clients write to a key that keeps siblings, and
+ * none of those writes may be lost. Still others transfer amounts between the keys of a key group. In many runs, existing keys are also
+ * migrated into a new key group.
  *
  * At the end no membership change may be in progress, every record must be on its owners and nowhere else, and the tombstone GC watermark
- * must have passed the last write. Each version of the cluster record must have had the same content on all nodes.
+ * must have passed the last write. Each version of the cluster record (membership and settings) must have had the same content on all
+ * nodes.
  */
 
 import type { NodeId, SharedSettings } from '../../core/config.ts';
@@ -61,7 +63,7 @@ const rarePaths = [
   'ownership.handed-over',
 ];
 
-/** Clusters grow up to this size. A cluster that starts at or above it may still grow by one node. */
+/** Clusters grow up to this many nodes. A cluster that starts with this many or more may still grow by one node. */
 const nodesMax = 6;
 const listKeys = ['list', 'long list'] as const;
 const listClients = 2;
@@ -112,7 +114,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   });
   await cluster.startAll(startWithinMicros);
   const changes: ListOperation[] = [];
-  // This holds even if the cluster starts with only N nodes, because it may grow and then has fallback nodes.
+  // A sloppy quorum matters even if the cluster starts with only N nodes, because the cluster may grow and then have fallback nodes.
   const isSloppy = plan.quorumMode === 'sloppy';
   const lists = { world, cluster, plan, operations: changes, history, homes: homesOf(world), isSloppy };
   const mixed = new MixedLoad(lists, { membersChange: true });
@@ -152,15 +154,15 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   cluster.failedStarts.length = 0;
   const faulty = [...history.operations];
   const troubles = await mover.finish();
-  // Ignore these failed starts. A member that was removed while it was down is expected to fail one start, because of the state on its
-  // disk, before it leaves the cluster.
+  // Ignore these failed starts. If a member was removed while it was down, its next start is expected to fail because of the state on its
+  // disk. The member then leaves the cluster.
   cluster.failedStarts.length = 0;
-  // Raising the compatibility level updates the cluster record, which may complete an undecided Paxos proposal for a membership change. If
-  // the upgrade stalls for that reason, finish the membership change and wait again.
+  // The upgrade ends by raising the compatibility level in the cluster record. That update may also commit an undecided Paxos proposal for
+  // a membership change. If this stalls the upgrade, finish the membership change and wait again.
   if ((await cluster.whenUpgraded(endWithinMicros)).length > 0) {
     troubles.push(...(await mover.finish()), ...(await cluster.whenUpgraded(endWithinMicros)));
   }
-  // The end of a key group migration also updates the cluster record, so it too may complete an undecided proposal.
+  // The end of a key group migration also updates the cluster record, so it too may commit an undecided proposal.
   const settingsOf = ({ api }: SimNode): Required<SharedSettings> | undefined => api?.members.settings;
   const areWhole = (): boolean =>
     cluster.nodes.every((node) => settingsOf(node)?.wholeGroups.length === settingsOf(node)?.groups.length);
@@ -302,7 +304,7 @@ class Mover {
     return `a membership change did not finish: ${records.join('; ')}`;
   }
 
-  /** Removes members that are dead or never started, since they keep the tombstone GC watermark from advancing. */
+  /** Removes members that are dead or were never started, since they keep the tombstone GC watermark from advancing. */
   async #removeMissing(): Promise<string | undefined> {
     const isMissing = ({ id }: ClusterMember): boolean => this.#cluster.nodes.every((node) => node.id !== id);
     const missing = this.#latest?.members.filter(isMissing) ?? [];
@@ -462,7 +464,7 @@ class Mover {
 
   /**
    * Takes a member out of the cluster. If the cluster can tolerate the loss, the member is killed or isolated, and then removed. Otherwise
-   * it leaves gracefully. In half of the cases a new node joins to take over exactly its partitions.
+   * it leaves gracefully. In half of the cases a new node joins, and takes over exactly that member's partitions.
    */
   async #replaceOrRemove(at: SimNode, id: NodeId): Promise<void> {
     const { nodes } = this.#cluster;

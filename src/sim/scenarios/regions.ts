@@ -4,9 +4,10 @@
  * the run, and clients write them in both regions.
  *
  * Afterwards the follower may lose some or all of its disks. Alternatively, the home region is lost, and clients fail over to the follower.
- * The former home region then restarts on its old disks, and its nodes must exit. Finally it restarts on empty disks, as a follower.
+ * The former home region then restarts on its old disks. Its nodes must exit, because the region has been removed. Finally the region
+ * restarts on empty disks, as a follower.
  *
- * At the end all replicas in both regions must hold the same versions, the tombstone GC watermark must have passed the last write, and the
+ * At the end all replicas in both regions must hold the same versions, and the tombstone GC watermark must have passed the last write. The
  * home region must have every acknowledged write and delete. No surviving region may lose a write of its own clients, and writes that had
  * reached both regions must survive the loss of one region. Unless the quorum is sloppy, reads in each region must be monotonic.
  */
@@ -53,7 +54,9 @@ const endedWithinMicros = 60_000_000;
 
 export const regions: Scenario = { name: 'regions', rarePaths, planFrom: withTwoRegions, play };
 
-/** Adjusts the seed's plan for two clusters of equal size, with a fast-advancing tombstone GC watermark. All nodes run this release. */
+/**
+ * Adjusts the seed's plan for two clusters of equal size, with a fast-advancing tombstone GC watermark. All nodes run the current release.
+ */
 function withTwoRegions(drawn: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withFloors(drawn);
   const { workload } = plan;
@@ -156,7 +159,7 @@ class RegionStory extends TwoRegions {
     }
   }
 
-  /** Wipes the disks of all nodes in the follower region or, unless `areAll`, of all nodes except one. */
+  /** Wipes the disks of the follower region: on all nodes if `areAll` is set, and otherwise on all nodes except one. */
   async loseDisksOfFollower(areAll: boolean): Promise<string[]> {
     this.#world.sometimes.count(areAll ? 'regions.follower-lost-all' : 'regions.follower-lost-disks');
     await this.#world.sleep(this.random.skewed(0, 5_000_000));

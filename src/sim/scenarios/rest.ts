@@ -1,8 +1,8 @@
 /**
  * Waits until a cluster is quiescent ("at rest") after fault injection. Every node must be running, see all other nodes as up, and be
  * authoritative for its partitions (known to have lost no acknowledged write). Replicas must hold the same versions, and no hint, Paxos
- * promise or unused B+tree page may be left. If the run's plan makes the tombstone GC watermarks ("floors") advance fast, they must also
- * have passed the last write.
+ * promise or unused B+tree page may be left. If the tombstone GC watermarks ("floors") advance fast in this run, they must also have passed
+ * the last write.
  */
 
 import { placementOfRecord } from '../../core/ring/cluster-record.ts';
@@ -18,8 +18,8 @@ const restWithinMicros = 120_000_000;
 const lookEveryMicros = 200_000;
 
 /**
- * Waits until the cluster is quiescent. Resolves to a list of problems: the reasons why it is still busy after two minutes, and any failed
- * starts.
+ * Waits until the cluster is quiescent. Resolves to a list of problems: any nodes that failed to start and, if the cluster is still busy
+ * after two minutes, the reasons why.
  */
 export async function rest(stage: Stage): Promise<string[]> {
   const { world, cluster, plan } = stage;

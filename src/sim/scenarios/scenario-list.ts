@@ -19,7 +19,7 @@ import { smallDisks } from './small-disks.ts';
 
 /**
  * The list is tried in order: each scenario is picked with a probability of 1/`oneIn`, and the first one picked is run. Each draw uses its
- * own random stream, so that adding a scenario changes only the seeds that pick it.
+ * own random stream, so adding a scenario affects only the seeds that pick the new scenario.
  */
 const choices: readonly { readonly scenario: Scenario; readonly oneIn: number; readonly stream: string }[] = [
   { scenario: homeRequests, oneIn: 24, stream: 'home requests' },

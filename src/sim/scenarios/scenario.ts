@@ -9,8 +9,8 @@ import type { OpenStore } from '../sim-node.ts';
 export interface Scenario {
   readonly name: string;
   /**
-   * Names of the coverage counters for rare code paths. Each must be nonzero after about two hundred seeds, or the runs are too tame to
-   * prove anything.
+   * Names of the coverage counters for rare code paths. Each counter must be nonzero after about two hundred seeds. Otherwise the runs
+   * cover too little to prove anything.
    */
   readonly rarePaths: readonly string[];
   /** Adapts the random plan that was generated from the seed to this scenario. */

@@ -28,7 +28,7 @@ const stepsOfClient = 40;
 const stepPauseMicrosMax = 3_000_000;
 const changePauseMicros = { min: 100_000, max: 2_000_000 };
 const settledWithinMicros = 60_000_000;
-/** Clusters grow up to this size. A cluster that starts at or above it may still grow by one node. */
+/** Clusters grow up to this many nodes. A cluster that starts with this many or more may still grow by one node. */
 const nodesMax = 6;
 
 export const settingsChange: Scenario = {
@@ -114,7 +114,7 @@ class Operator {
   async run(): Promise<void> {
     while (!this.isStopped) {
       await this.#world.sleep(this.#random.between(changePauseMicros.min, changePauseMicros.max));
-      // Move partitions only if no node may lose its disk (`frailNodes`), since such a node could not hand over its records.
+      // Move partitions only if no node may lose its disk (`frailNodes` is 0). A node that has lost its disk cannot hand over its records.
       if (this.#plan.frailNodes === 0 && this.#random.below(5) === 0) await this.#move();
       else await this.#set(this.#random.below(2) === 0 ? 'plain' : 'siblings');
     }

@@ -24,8 +24,8 @@ const stepsOfClient = 25;
 export const siblings: Scenario = { name: 'siblings', rarePaths, planFrom: withSiblings, play };
 
 /**
- * Adjusts the seed's plan: the tombstone GC watermark advances fast, clocks may jump by hours, and as many disks may lose data as the
- * quorums tolerate.
+ * Adjusts the seed's plan: the tombstone GC watermark advances fast, and clocks may jump by hours. Disks may lose data, but only on as many
+ * nodes as the quorums tolerate.
  */
 function withSiblings(plan: SwarmPlan): SwarmPlan {
   const floors = withFloors(plan);

@@ -79,8 +79,8 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   if (!(await cluster.startAll(startWithinMicros)))
     troubles.push('a node did not start', ...cluster.failedStarts);
   const stateOf = ({ store }: SimNode): string => `${store?.status().state}, doubt ${store?.status().doubt}`;
-  // Also wait for `doubt` to clear. A node whose disk filled up right after startup has not run anti-entropy yet, and until it has, its
-  // "not found" does not count toward a read quorum.
+  // Also wait for `doubt` (the store may lack data) to clear. A node whose disk filled up right after startup has not run anti-entropy yet.
+  // Until it does, its "not found" does not count toward a read quorum.
   const isFree = (): boolean => cluster.nodes.every((node) => stateOf(node) === 'open, doubt false');
   if (!(await cluster.waitUntil(isFree, freeWithinMicros))) {
     const states = cluster.nodes.map((node) => `${node.id} is ${stateOf(node)}`);

@@ -1,7 +1,7 @@
 /**
- * A forced failover: the region `us` becomes the home region of the list keys, while their former home region `eu` is unreachable but still
- * running. Afterwards `us` must not lose any update that it has executed. Clients of `eu` also write a pair of keys in transactions, and
- * `us` must never apply such a transaction to only one of the keys.
+ * A forced failover. The region `us` becomes the home region of the `list-` keys, so it now coordinates their updates. Their former home
+ * region, `eu`, is unreachable but still running. Afterwards `us` must not lose any update that it has executed. Clients of `eu` also write
+ * a pair of keys in transactions, and `us` must never apply such a transaction to only one of the keys.
  */
 
 import type { ListOperation } from '../checkers/changes-form-one-line.ts';
@@ -25,8 +25,8 @@ export class TakenHome {
   readonly #random: SimRandom;
   readonly #client: SimClient;
   /**
-   * The ids of the transactions on the key pair. Transactions are paused just before the network partition, so that it cannot start when
-   * only one key of a transaction has been replicated.
+   * The ids of the transactions on the key pair. Transactions are paused just before the network is partitioned. Otherwise the partition
+   * could begin when only one key of a transaction has been replicated.
    */
   readonly #steps: number[] = [];
   #areStepsResting = false;
@@ -39,7 +39,7 @@ export class TakenHome {
     this.#client = new SimClient({ ...run, random: this.#random.fork('travel') });
   }
 
-  /** Waits for the initial replication to `us`, which cannot become a home region before that. */
+  /** Waits until the initial replication to `us` has finished. Only then can `us` become a home region. */
   async untilFilled(): Promise<void> {
     const { eu, us } = this.#stage;
     const isFilled = ({ api }: SimNode): boolean => {
@@ -67,7 +67,10 @@ export class TakenHome {
     }
   }
 
-  /** Appends an id to the list under each key, in one transaction. Resolves to the new lists, or to undefined if it is not acknowledged. */
+  /**
+   * Appends an id to the list under each key, in one transaction. Resolves to the new lists, or to undefined if the transaction is not
+   * acknowledged.
+   */
   async #append(
     node: SimNode,
     id: number,

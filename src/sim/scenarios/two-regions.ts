@@ -48,7 +48,10 @@ export class TwoRegions {
     return [this.eu.nodes.map(({ id }) => id), this.us.nodes.map(({ id }) => id)];
   }
 
-  /** Starts both clusters, and makes `follower`, which must be empty, follow `home`. Resolves to a message for each problem. */
+  /**
+   * Starts both clusters, and links them so that `follower` replicates from `home`. `follower` must be empty. Resolves to a message for
+   * each problem.
+   */
   async meet(home = this.eu, follower = this.us): Promise<string[]> {
     const [world, { network }] = [this.#world, this.eu];
     const fromMs = this.random.between(10, 40);

@@ -14,7 +14,7 @@ import type { SimNode } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 
 const second = 1_000_000;
-/** Maximum startup time of a node, and the time that nodes then get to connect to each other. */
+/** Maximum startup time of a node. After startup, the nodes get `acquaintanceMicros` to connect to each other. */
 const startMicrosMax = 10 * second;
 const acquaintanceMicros = 2 * second;
 const partitionsPerNodeMin = 4;
@@ -58,7 +58,7 @@ export class StoryCluster {
     await this.startAll();
   }
 
-  /** Creates a distant follower region with the same number of nodes. If `name` is `us`, its nodes are called us1, us2, … */
+  /** Creates a distant follower region with as many nodes as the first region. If `name` is `us`, the new nodes are called us1, us2, … */
   async addRegion(name: string): Promise<void> {
     const home = this.simulated;
     if (this.#follower !== undefined)

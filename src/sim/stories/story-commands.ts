@@ -3,7 +3,7 @@
  * its output lines.
  *
  * The output shows facts that a client or an operator could observe, but neither durations nor the order of messages. So a story's output
- * changes only if the behaviour does.
+ * changes only if the cluster's behaviour changes.
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -61,14 +61,17 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     const quorumMode = rest.includes('strict') ? 'strict' : 'sloppy';
     await cluster.create({ nodes: count, ...quorum, quorumMode });
   },
-  /** `region us`: adds a distant follower region with the same number of nodes. The first region is called `eu` from then on. */
+  /** `region us`: adds a distant follower region with as many nodes as the first region. The first region is called `eu` from then on. */
   region: (cluster, [name = '']) => {
     if (!/^[a-z]{1,8}$/.test(name) || name === firstRegion || name === 'n') {
       throw new StoreError('BAD_REQUEST', `${name} is not a valid region name; use a name like us`);
     }
     return cluster.addRegion(name);
   },
-  /** `home session/ any`: makes the keys with this prefix active-active. A region name instead of `any` sets their home region. */
+  /**
+   * `home session/ any`: lets every region update the keys with this prefix (active-active). With a region name instead of `any`, that
+   * region becomes the keys' home region.
+   */
   home: async (cluster, [prefix = '', home = '']) => {
     const api = cluster.nodes.find((node) => node.isServing)?.api;
     await api?.members.regions.giveKeys(new Map([[prefix, home]]));
@@ -251,8 +254,8 @@ async function heldBy(node: SimNode, key: string): Promise<string> {
 }
 
 /**
- * Sends a client request to a node. Resolves to the reply, or to a line that explains why there is none: the node died before replying, or
- * is paused. If the node is paused, the client times out and the request is never executed.
+ * Sends a client request to a node. Resolves to the reply or, if the node is paused or dies before replying, to a line that says so. If the
+ * node is paused, the client times out and the request is never executed.
  */
 function answerOf(
   cluster: StoryCluster,
