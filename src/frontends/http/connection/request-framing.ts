@@ -2,9 +2,9 @@
  * Validates the framing of every request before it is routed.
  *
  * A proxy in front of this server may parse an ambiguous request differently (request smuggling; RFC 9112, §3.2 and §6.1). The `node:http`
- * parser already rejects bare line feeds, and `Content-Length` combined with `Transfer-Encoding`. It accepts duplicate or invalid `Host`
- * headers, other transfer codings combined with `chunked`, and chunked bodies in HTTP/1.0. Those requests are rejected here, and their
- * connection is closed.
+ * parser already rejects bare line feeds, and `Content-Length` combined with `Transfer-Encoding`. But it accepts duplicate or invalid
+ * `Host` headers, `chunked` combined with other transfer codings, and chunked bodies in HTTP/1.0. This module rejects those requests, and
+ * the server then closes their connection.
  */
 
 import type { IncomingMessage } from 'node:http';

@@ -38,8 +38,8 @@ export function consoleRoutes(): readonly Route[] {
     ...files.map(([path, page, file, type]) =>
       route(`GET ${path}`, 'user', async () => guarded(type, await pageFile(page, file))),
     ),
-    // The playground uses relative URLs, so its path needs the trailing slash. Browsers preserve the URL fragment, which encodes the
-    // simulation run, across the redirect.
+    // The playground uses relative URLs, so its path needs the trailing slash. The URL fragment encodes the simulation run, and browsers
+    // preserve it across the redirect.
     route('GET /ui/playground', 'user', () => ({ status: 302, headers: ['Location', 'playground/'] })),
   ];
 }

@@ -5,8 +5,8 @@
  *   POST /keys/turn   {"keys":[{"key":"stock/1"}]}                         sends an event when the client has locked the keys
  *
  * A `watch` event identifies its key by `key` or `key_base64`. The event `{}` means that any key may have changed, so the client should
- * read its keys again. It is sent when the stream starts, and whenever a change may have been missed. The empty prefix matches all keys
- * that the user may read.
+ * read its keys again. That event is sent when the stream starts, and whenever a change may have been missed. The empty prefix matches all
+ * keys that the user may read.
  *
  * The locks are only an optimisation. Without them, clients that update a key concurrently would conflict and have to retry. A lock is
  * released when its stream closes, or after a timeout (client/update-queues.ts).
@@ -29,7 +29,7 @@ import type { HeapBudgets } from '../connection/heap-budget.ts';
 import { routeWithBody, type Route } from '../route.ts';
 
 const keysMax = 1_000;
-/** The body size limit. It fits `keysMax` keys of typical length. */
+/** The body size limit. It is enough for `keysMax` keys of typical length. */
 const bodyBytesMax = 1 << 20;
 /** Events are coalesced for this long, because several replicas report the same change. */
 const gatheringMs = 10;

@@ -2,11 +2,11 @@
  * `GET /keys/tree`: browses the keys under a prefix as a tree, or searches them by pattern and type. A branch is a key prefix that ends in
  * `/` or `:`.
  *
- * Keys are scanned in hash order, so any range is an unbiased sample. A page scans a few thousand keys and reports the fraction of all keys
- * that it covered, as `share`. Dividing a branch's count by that fraction estimates the size of the branch. So the first page already shows
- * the structure of a million keys. A client can fetch further pages with the cursor.
+ * Keys are scanned in hash order, so any range is an unbiased sample. Each page scans a few thousand keys, and its `share` field says what
+ * fraction of all keys that is. Dividing a branch's count by `share` estimates the size of the branch. So the first page already shows the
+ * structure of a million keys. A client can fetch further pages with the cursor.
  *
- * A sample can miss small branches. The index tracks all top-level branches, so the first page lists those too.
+ * A sample can miss small branches. The storage index tracks the top-level branches, so the first page also lists those from the index.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -115,8 +115,8 @@ function addFirstLevel(
   { branches, isComplete }: BranchList,
   mayRead: (name: Uint8Array) => boolean,
 ): Pick<TreePage, 'more_branches'> {
-  // The index lists branches per Redis database. This route shows each database's key prefix as one branch, so cut each name after its
-  // first segment.
+  // The index's branch names include the key prefix of their Redis database. This route shows a whole database as one branch, so cut each
+  // name after its first separator.
   const readable = branches
     .filter(({ name }) => mayRead(name))
     .map(({ name, keys }) => ({ name: name.subarray(0, segmentEnd(keyBytes(name), 0)), keys }));

@@ -2,8 +2,8 @@
  * `GET /keys`: lists the keys of the cluster, a page at a time, in hash order.
  *
  * Like a read, a page needs R replicas of each partition that it covers. Its `cursor` is the token (key hash) at which the next page
- * begins. If the page ends inside a key group, whose keys share a token, the cursor also holds the last listed key. So a cursor is valid on
- * every node and never expires.
+ * begins. The keys of a key group share a token, so if a page ends inside a group, the cursor also holds the last listed key. A cursor
+ * needs no server state, so it is valid on every node and never expires.
  *
  * A key that exists throughout the scan is listed exactly once. When filtering by prefix, many pages may be empty. If the user may read
  * only some keys, each page ends at a key that the user may read; see `readable-keys.ts`.

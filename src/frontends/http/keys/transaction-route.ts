@@ -54,7 +54,7 @@ const noKey = new Uint8Array(0);
 interface KeyUpdate extends KeyChange {
   readonly isMet: (held: HeldValue | undefined) => boolean;
   readonly hasCondition: boolean;
-  /** The TTL in milliseconds. It is measured from the attempt that applies the update, not from the arrival of the request. */
+  /** The TTL in milliseconds. It starts when the update is applied, not when the request arrives. */
   readonly ttlMs: number | undefined;
 }
 

@@ -2,8 +2,8 @@
  * Atomic updates over HTTP: writes with `If-Match` or `If-None-Match` (compare-and-set), and `?add=`. Each runs under consensus, so
  * no other write comes between reading the value and writing it.
  *
- * If the outcome is unknown, the reply lists the ids of the attempts in `X-Retry-Of`. A retry with that header checks whether one of them
- * took effect, and is applied only if none did.
+ * If the outcome is unknown, the reply lists the ids of the attempts in `X-Retry-Of`. A retry that sends this header back is applied only
+ * if none of those attempts took effect.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -23,7 +23,7 @@ import { fits64Bits, integerIn, type WholeNumber } from '../../values/whole-numb
 /** A request's condition on the current value. */
 interface Agreement {
   readonly isMet: (held: HeldValue | undefined) => boolean;
-  /** The version ids of earlier attempts at the same request whose outcome is unknown. */
+  /** The version ids of earlier attempts at this request. The outcome of each attempt is unknown. */
   readonly retryOf: readonly Dot[];
 }
 
@@ -166,8 +166,8 @@ function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
 }
 
 /**
- * The version id to report for a write that an earlier attempt already applied. All updates in a batch share the attempt's version id, but
- * only the last update's value is stored. The other updates report a lower id, which matches no stored value.
+ * The version id to report for a write that an earlier attempt already applied. Updates of one key may be batched into one attempt, and
+ * then share its version id. Only the last update's value is stored, so the other updates report a lower id, which matches no stored value.
  */
 function versionOf(attempt: Dot, held: HeldValue | undefined, { kind, request }: AgreedWrite): Dot {
   if (held === undefined || !held.isVersion(attempt)) return attempt;

@@ -1,8 +1,8 @@
 /**
  * Converts a version id (a "dot": timestamp, counter and writer) to an HTTP entity tag (RFC 9110, §8.8.3) and back.
  *
- * The tag is strong: a version id identifies exactly one version, and a version's bytes never change. A client sends a tag back as
- * `X-Causal-Context` to make its next write win over the version it saw.
+ * The tag is strong: a version id identifies exactly one version, and a version's bytes never change. If a write sends a tag back as
+ * `X-Causal-Context`, the write wins over that version.
  *
  * Compressing proxies change the tags: nginx makes them weak (`W/"…"`); Apache, Caddy, Jetty and lighttpd append the coding (`"…-gzip"`). A
  * client sends back the tag that it received, so both altered forms are accepted.

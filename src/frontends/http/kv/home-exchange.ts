@@ -1,6 +1,6 @@
 /**
- * Forwards HTTP requests to the key's home region (the region that executes its writes), and relays the reply unchanged. The home region
- * serves them like requests from its own clients.
+ * Forwards HTTP requests to the key's home region (the region that executes the key's writes), and relays the reply unchanged. The home
+ * region serves a forwarded request like one from its own clients.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -124,7 +124,7 @@ export async function sendHome(
   }
 }
 
-/** Serves requests that other regions forward. */
+/** Serves the requests forwarded by other regions. */
 export function serveOtherRegions(
   node: NodeApi,
   handle: (exchange: KeyExchange, target: RequestTarget) => void,

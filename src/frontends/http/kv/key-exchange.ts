@@ -54,8 +54,8 @@ export interface KeyExchange {
   /** The body, if it arrived in the same packet as the headers. Such a body is already counted in the memory budget. */
   readonly wholeBody: Uint8Array | undefined;
   /**
-   * Whether the client has closed its side of the connection. This nearly always means that it gave up, so its request need not be started.
-   * A reply is still sent, because the client may still be reading (RFC 9112, §9.6).
+   * Whether the client has closed its side of the connection. This nearly always means that the client has given up, so the request need
+   * not be started. A reply is sent anyway, in case the client is still reading (RFC 9112, §9.6).
    */
   readonly isGone: boolean;
   /** The client's deadline from `X-Counts-Until`. A write is never given a timestamp after this deadline. */

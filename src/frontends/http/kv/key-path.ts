@@ -2,8 +2,8 @@
  * Converts the request target `/kv/<key>` to the bytes of the key.
  *
  * Keys are arbitrary bytes. The path is percent-decoded byte by byte and never interpreted as text, so `%ff` and `%fe` are different keys.
- * Everything after `/kv/` belongs to the key, slashes included. A path segment `.` or `..` must be percent-encoded (`%2e%2e` is a key).
- * Unencoded, it is refused, because proxies and clients normalise such paths, which changes the key (RFC 3986, §5.2.4).
+ * Everything after `/kv/` belongs to the key, slashes included. A path segment `.` or `..` must be percent-encoded (`%2e%2e` is a key). An
+ * unencoded dot segment is refused, because proxies and clients normalise it away and so change the key (RFC 3986, §5.2.4).
  */
 
 import { badRequest, StoreError } from '../../../core/errors.ts';
@@ -90,7 +90,9 @@ function originForm(url: string): string {
   return rest.charCodeAt(0) === slash ? rest : `/${rest}`;
 }
 
-/** The value of a hexadecimal digit. Returns -1 for any other character, and for the NaN that `charCodeAt` returns past the end. */
+/**
+ * The value of a hexadecimal digit. Returns -1 for any other character, and for NaN, which `charCodeAt` returns past the end of a string.
+ */
 function hexDigit(code: number): number {
   if (code >= 0x30 && code <= 0x39) return code - 0x30;
   const letter = code | 0x20;

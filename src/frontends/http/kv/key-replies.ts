@@ -27,8 +27,8 @@ const pages = /html|xml|xsl|multipart/i;
 const harmless: ReadonlySet<string> = new Set([defaultContentType, 'text/plain', 'application/json']);
 
 /**
- * Headers that stop a browser from running a stored value as a page in this node's origin. Its scripts would otherwise have all the
- * permissions of the user who views it.
+ * Headers that stop a browser from running a stored value as a page in this node's origin. Without them, scripts in the value would run
+ * with all the permissions of the user who views it.
  */
 function guardsOf(contentType: string): readonly string[] {
   if (harmless.has(contentType)) return noGuards;
@@ -63,7 +63,7 @@ export function sendValue(
 
 /**
  * The value of `X-Stored-Type`, which is sent if the reply's Content-Type differs from the stored type. Without this header, a client might
- * overwrite a Redis hash with its JSON form, or mistake untyped text for binary data.
+ * read a Redis hash as JSON and write it back as JSON. It might also mistake untyped text for binary data.
  */
 export function storedTypeOf(contentType: string, isJson: boolean): string | undefined {
   if (contentType === '') return 'none';
@@ -113,8 +113,8 @@ export function refuseWrite(reply: KeyExchange, error: unknown, sent: boolean): 
 const noBody = new Uint8Array(0);
 
 /**
- * Receives the request body, then calls `write`, which applies the write and replies. `room` is the memory budget for bodies; pass
- * undefined if no body is expected. Never rejects.
+ * Receives the request body, then calls `write`, which applies the write and replies. Never rejects. `room` is the memory budget for
+ * bodies, or undefined if no body is expected.
  */
 export async function answerWrite(
   reply: KeyExchange,

@@ -1,5 +1,5 @@
 /**
- * `/kv/<key>`: the client API. It uses no web framework, because one would reduce throughput by a third.
+ * `/kv/<key>`: the client API. It uses no web framework, which would cost a third of the throughput.
  *
  *   PUT     204                      stored durably on W replicas
  *   GET     200 or 404               R replicas answered; 304 when `If-None-Match` matches the version
@@ -8,7 +8,7 @@
  *   POST    200                      the sum after `?add=`; 204 for appending to a collection (`range-exchange.ts`)
  *
  * Every outcome carries `ETag` (the version id), `X-Replicas-Answered` and `X-Replicas-Required`. A proxy may cache a value, but must
- * revalidate it before each use. A client that sends an `ETag` back as `X-Causal-Context` makes its next write win over that version.
+ * revalidate it before each use. If a write sends an `ETag` back as `X-Causal-Context`, the write wins over that version.
  *
  * A write that missed its quorum is answered with 503 or 507 and `outcome: "unknown"`, because some replicas may have it; only `outcome:
  * "not-applied"` guarantees that no replica does. Conditional writes are in `atomic-writes.ts`, and keys with siblings (concurrent values)
@@ -211,8 +211,8 @@ export class KeyHandler {
   }
 
   /**
-   * Returns the value unchanged. Throws `NOT_SUPPORTED` if it is a hash with expiring fields and a node on an older release could not read
-   * it.
+   * Returns the value unchanged. Throws `NOT_SUPPORTED` for a hash with expiring fields if nodes on an older release might be unable to
+   * read it.
    */
   #checked(value: Uint8Array, contentType = ''): Uint8Array {
     if (isExpiringHash({ value, contentType })) checkFieldExpiry(this.#node);
@@ -340,8 +340,8 @@ function sendRead(reply: KeyExchange, outcome: ShownRead): void {
 }
 
 /**
- * Whether a list of ETags matches the value. A consensus round may rewrite a value unchanged under a new version id, so the value's
- * original id matches too.
+ * Whether a list of ETags matches the value. The value's original version id also matches, because a consensus round may store the same
+ * value again under a new id.
  */
 function isNamed({ version, record }: Extract<ReadOutcome, { kind: 'found' }>, header: string): boolean {
   if (namesVersion(header, version.dot)) return true;

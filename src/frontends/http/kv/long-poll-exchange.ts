@@ -1,5 +1,6 @@
 /**
- * Checks the user's read permission again before replying to a long poll (long-poll.ts), since it may have been revoked during the wait.
+ * Checks the user's read permission again before replying to a long poll (long-poll.ts). The permission may have been revoked during the
+ * wait.
  */
 
 import type { Access } from '../../access/access.ts';

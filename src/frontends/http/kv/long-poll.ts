@@ -1,6 +1,6 @@
 /**
- * Long polling. A `GET` with `Prefer: wait=2` (RFC 7240) that would return 304 or 404 waits until the key changes, for at most that many
- * seconds. So a client that watches a key learns of each change immediately, through any node.
+ * Long polling. If a `GET` would return 304 or 404, `Prefer: wait=<seconds>` (RFC 7240) makes it wait up to that long for the key to
+ * change. So a client that watches a key learns of each change immediately, through any node.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -25,9 +25,11 @@ export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
 export interface Look<Outcome> {
   readonly outcome: Outcome;
   readonly isNews: boolean;
-  /** The version that was read; the watch reports later changes. If it is absent, the watch starts with an extra read. */
+  /**
+   * The version that was read. The watch reports changes after this version. If the field is absent, the watch starts with an extra read.
+   */
   readonly version?: VersionDigest | undefined;
-  /** When the value expires; 0 for never. Expiry writes no version, so it needs a timer. */
+  /** When the value expires; 0 for never. Expiry writes no new version, so only a timer can detect it. */
   readonly expiresAtMs?: number | undefined;
 }
 
@@ -64,8 +66,8 @@ export async function readNews<Outcome>(
       load.requests--;
       await new Promise<void>((resolve) => (wake = resolve));
       load.requests++;
-      // The wait timed out and the watch reported no change, so the last read is still current. Without a watch (too many keys are
-      // watched), read again.
+      // If the wait timed out and the watch reported no change, the last read is still current. If the node was at its limit of watched
+      // keys, there was no watch, so read again.
       if (!isDue && endWatch !== undefined) return outcome;
     }
   } finally {

@@ -4,8 +4,8 @@
  *   GET   Range: items=5000-                   206, with the part that starts at item 5000
  *   POST  Content-Range: items 5000-9999/*     204 once the items are appended to the existing 5,000
  *
- * Requests that send the first part's `ETag` in `If-Match` all read the same version, even if the key changes, because the node caches that
- * version's root pages. If the node can no longer read that version, the reply is 412.
+ * To read all parts from the same version, a client sends the first part's `ETag` in `If-Match`. This works even if the key changes,
+ * because the node caches the B+tree roots of that version. If the node can no longer read the version, the reply is 412.
  *
  * Appending is idempotent: a part that is sent again is not added twice.
  */
@@ -30,7 +30,9 @@ import { outOfReach } from '../../values/whole-value.ts';
 
 type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
-/** The outcome of an append. `there`: the items were already appended. `other`: the key does not hold the items that precede them. */
+/**
+ * The outcome of an append. `there`: the items were already appended. `other`: the key does not hold the earlier parts of the collection.
+ */
 type Added = 'added' | 'there' | 'other';
 
 /** A chunk of a collection that a client sends to be appended. */

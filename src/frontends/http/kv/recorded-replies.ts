@@ -30,7 +30,7 @@ const shownOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|
 export class NotedReplies {
   readonly #recent: RecentRequests;
   readonly #activity: KeyActivity;
-  /** Client names, cached by the headers object, which a connection reuses between requests. */
+  /** Client names, keyed by the request's headers object. A connection reuses that object between requests. */
   readonly #names = new WeakMap<IncomingHttpHeaders, string>();
 
   constructor({ recent, activity }: { readonly recent: RecentRequests; readonly activity: KeyActivity }) {
@@ -85,7 +85,7 @@ export class NotedReplies {
     };
   }
 
-  /** The user's name, or else the program in `User-Agent`, or else the client's address. */
+  /** The client's name: the user name if there is one, otherwise the program in `User-Agent`, otherwise the address. */
   #nameOf({ user, requestHeaders, remoteAddress }: AnsweredRequest): string {
     if (user?.isForStrangers === false) return user.name;
     let name = this.#names.get(requestHeaders);
@@ -112,8 +112,8 @@ function failureOf(request: AnsweredRequest, { code, message, details = {} }: Er
 }
 
 /**
- * Whether the URL is a key request from an application. The web console's polling is excluded, because its failures would crowd the
- * applications' failures out of the log.
+ * Whether the URL is a key request from an application. The web console's polling is excluded, so that its failures do not fill the list of
+ * recent failures.
  */
 function isOfClient(url: string): boolean {
   return url.startsWith('/k') && !/^\/keys\/(?:tree|about|activity)\b/.test(url);

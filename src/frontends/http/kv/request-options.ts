@@ -23,7 +23,9 @@ export interface KeyRequestOptions {
   readonly timeoutMs?: number;
   /** When the value expires, in wall-clock milliseconds. */
   readonly expiresAtMs?: number;
-  /** The requested TTL. `expiresAtMs` was computed from it with this node's clock. An atomic update recomputes the expiry. */
+  /**
+   * The requested TTL. `expiresAtMs` is this TTL plus the time on this node's clock. An atomic update computes its own expiry from the TTL.
+   */
   readonly ttlMs?: number;
   /** The number that a POST adds to the value. */
   readonly add?: WholeNumber;
@@ -36,7 +38,7 @@ interface Parameter {
   readonly field: Exclude<keyof KeyRequestOptions, 'quorumMode' | 'ttlMs' | 'add' | 'least'>;
   readonly max: number;
   readonly unit: string;
-  /** For error messages: the mutually exclusive parameters, including this one. */
+  /** If this parameter excludes another one, the names of both, for error messages. */
   readonly names?: string;
 }
 

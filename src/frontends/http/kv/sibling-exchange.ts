@@ -5,8 +5,8 @@
  *   PUT     204; replaces the siblings that `X-Causal-Context` covers, and keeps the rest
  *   DELETE  204; deletes the siblings that `X-Causal-Context` covers, or all current siblings if the header is absent
  *
- * Each reply has the `X-Causal-Context` for the client's next write. Conditional writes and `?add=` need a single value, so they are
- * refused.
+ * Each reply carries an `X-Causal-Context` for the client to send with its next write. Conditional writes and `?add=` need a single value,
+ * so they are refused.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -48,7 +48,7 @@ export interface SiblingExchangeOptions extends Store, BodyRoom {
 
 type Found = Extract<SiblingsOutcome, { readonly kind: 'found' }>;
 
-/** Headers that require a key with a single value, mapped to their spelling in error messages. */
+/** Headers that work only on a key with a single value. Each is mapped to its spelling in error messages. */
 const conditions = {
   'if-match': 'If-Match',
   'if-none-match': 'If-None-Match',

@@ -39,8 +39,8 @@ export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRe
     ...(contentType === siblingsType ? { isKnownTo: (held) => isKnownTo(held, value) } : {}),
     put: (request) => {
       if (contentType === siblingsType) return node.put(withContext(request));
-      // Store a single value as a sibling. If it were stored as is, this node's next write would overwrite it even if that writer had not
-      // seen it.
+      // Store a single value as a sibling. Otherwise the next write through this node would overwrite it, even if that write's client had
+      // never read it.
       const { context: _context, writtenAs: _writtenAs, ...write } = request;
       return siblings.write(write);
     },
@@ -78,8 +78,8 @@ function plainWriterOfSiblings(node: NodeApi): FormerWriter {
 }
 
 /**
- * Sets the request's context to the latest timestamp in the siblings' causal context. This makes the node refuse the write if that
- * timestamp is in the future. Such a timestamp would hide later writes.
+ * Sets the request's context to the latest timestamp in the siblings' causal context. The node then refuses the write if that timestamp is
+ * in the future, where it would hide later writes.
  */
 function withContext(request: PutRequest): PutRequest {
   const latest = latestSeen(decodeSiblings(request.value)?.seen ?? new Map());

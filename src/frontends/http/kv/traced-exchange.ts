@@ -5,7 +5,7 @@ import { httpStatusOf } from '../connection/error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { SameExchange } from './delegating-exchange.ts';
 
-/** Wraps an exchange, and ends its span with the reply. */
+/** Starts a span, and wraps the exchange so that the span ends when the reply is sent. */
 export function tracedExchange(exchange: KeyExchange, tracing: Tracing): KeyExchange {
   const { method = '', requestHeaders } = exchange;
   const { traceparent } = requestHeaders;

@@ -4,8 +4,9 @@
  *
  * The key is read first. Then the value is written with a timestamp a few seconds in the past, so that it loses to any write that arrives
  * after the read. The new version id also encodes the value's original timestamp (core/record/former-dot.ts). So if two imports write the
- * same key, the value with the later original timestamp wins, whichever import runs first. Unlike a conditional write under consensus, this
- * does not slow down later writes to the key.
+ * same key, the value with the later original timestamp wins, whichever import runs first.
+ *
+ * A conditional write through consensus would slow down later writes to the key. This method does not.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -32,7 +33,7 @@ export type FormerOutcome =
   | ({ readonly kind: 'same'; readonly dot: Dot | undefined } & Replicas);
 
 export interface FormerWriter extends Pick<NodeApi, 'get' | 'put' | 'delete'> {
-  /** Whether the stored record already includes the restored value. If this function is omitted, the later timestamp wins. */
+  /** Whether the stored record already includes the value being restored. Without this function, timestamps decide whether to write. */
   readonly isKnownTo?: (held: StoredRecord) => boolean;
 }
 
@@ -70,7 +71,9 @@ export async function writeFormer(
   return isDelete ? node.delete(write) : node.put(write);
 }
 
-/** For a value written through consensus, returns a version id with its original write time. Otherwise returns undefined. */
+/**
+ * If the value was written through consensus, returns a version id that carries the time it was first written. Otherwise returns undefined.
+ */
 function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): Dot | undefined {
   const time = record?.history?.written;
   return time && { ...time, actor: '' };
@@ -78,6 +81,6 @@ function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): 
 
 function holds(read: ReadOutcome, { value, contentType = '' }: PutRequest): boolean {
   if (read.kind !== 'found' || read.version.contentType !== contentType) return false;
-  // Comparing a large collection would be slow, so it counts as equal whenever the timestamps are equal.
+  // Comparing a large collection would be slow, so assume that it is equal. The caller has checked that the timestamps match.
   return read.version.isTree === true || equalBytes(read.version.value, value);
 }

@@ -10,7 +10,7 @@ import { keyFieldsOf } from '../../values/json-key.ts';
 
 const unreadableShownMax = 100;
 
-/** Builds the response. Its list of corrupt keys includes only keys that `user` may read, or all keys if there is no user. */
+/** Builds the response. Corrupt keys are listed only if `user` may read them. Without a user, the list is not filtered. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
   const { isEnabled, intervalMs, doubted, lastSession, owners, hygiene, unreadable } = status;
   const named =

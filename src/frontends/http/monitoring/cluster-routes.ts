@@ -36,8 +36,8 @@ export interface OtherMembers {
   /** A member's URL for links, such as `http://127.0.0.1:9002`. */
   urlOf(id: NodeId): string | undefined;
   /**
-   * Fetches a member's `/debug/figures`. The client's `Authorization` header is valid there too, because all members have the same users.
-   * On failure, resolves to undefined or rejects.
+   * Fetches a member's `/debug/figures`. The client's `Authorization` header can be forwarded, because all members have the same users. On
+   * failure, resolves to undefined or rejects.
    */
   figuresOf(id: NodeId, authorization?: string): Promise<MemberFigures | undefined>;
   /** The command that restarts a member; undefined if unknown. */
@@ -100,8 +100,8 @@ function figuresOf(node: NodeApi, recent: RecentFigures): MemberFigures {
 }
 
 /**
- * Whether any differences from a replica are just writes in flight. That is assumed if it was compared recently, without errors or a
- * backlog.
+ * Whether a replica differs from this node only because of writes in flight. This is assumed if the two were compared recently, with no
+ * errors and no backlog.
  */
 function isWriting({
   unfinished,
@@ -181,7 +181,7 @@ export function absenceRemarks(
     const count = member.figures?.hints[id] ?? 0;
     return count === 0 ? [] : [`${member.id} keeps ${count} ${count === 1 ? 'hint' : 'hints'} for it.`];
   });
-  // Round down to whole minutes, because screen readers announce the sentence again whenever it changes.
+  // Round down to whole minutes. The console shows this sentence, and screen readers announce it again whenever it changes.
   const minutes = Math.floor((silentMs ?? 0) / 60_000);
   const since = minutes < 60 ? `${minutes} min` : formatDuration(minutes * 60_000);
   const away = minutes === 0 ? `${id} is down.` : `${id} is down, last seen ${since} ago.`;

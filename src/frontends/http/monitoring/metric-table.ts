@@ -58,7 +58,7 @@ const load: readonly Metric[] = [
   {
     name: 'mini_dynamo_request_duration_seconds',
     type: 'histogram',
-    help: 'Latency of client requests by outcome and operation (read, write, or change for atomic updates). Samples about 1 in 7 reads and writes, and all atomic updates.',
+    help: 'Latency of client requests by outcome and operation (read, write or change; a change is an atomic update). All changes are measured, but only about 1 in 7 reads and writes.',
     read: ({ node }) =>
       Object.entries(node.durations).flatMap(([operation, outcomes]) =>
         Object.entries(outcomes).map(([outcome, durations]) => [{ operation, outcome }, durations] as const),
@@ -273,7 +273,7 @@ const machine: readonly Metric[] = [
   {
     name: 'mini_dynamo_log_commit_duration_seconds',
     type: 'histogram',
-    help: 'Time to write a batch to the log and fsync it (without fsync if durability is not "always").',
+    help: 'Time to write a batch to the log, including the fsync if durability is "always".',
     read: ({ node }) => node.storage().commits,
   },
   {

@@ -15,7 +15,7 @@ import type { RequestsPage } from '../console/console-schemas.ts';
 
 const shownMax = 200;
 
-/** One node's recent requests, limited to keys that the user may read. */
+/** One node's recent requests. A request is listed only if the user may read its keys. */
 export function requestsPage(node: NodeApi, { recent }: RequestMemory, user: User | undefined): RequestsPage {
   const nowMs = node.wallNow();
   const isShown = ({ keys, hasMoreKeys }: NotedRequest): boolean => {

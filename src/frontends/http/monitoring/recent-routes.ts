@@ -137,7 +137,7 @@ function isOfNode(of: Uint8Array | undefined): boolean {
   return true;
 }
 
-/** Decodes query parameters as text. Truncates them, because the activity tracker keeps them in memory. */
+/** Decodes query parameters as text, and truncates them because the activity tracker keeps them in memory. */
 function textsOf<Name extends string>(
   fields: Partial<Readonly<Record<Name, Uint8Array>>>,
 ): Partial<Record<Name, string>> {

@@ -1,5 +1,5 @@
 /**
- * Builds the table cells and warnings (`remarks`) of `mini-dynamo status` from a node's debug routes. They cover anti-entropy, the
+ * Builds the table cells and warnings (`remarks`) of `mini-dynamo status` from a node's debug routes. The topics are anti-entropy, the
  * tombstone floor (the GC watermark for tombstones), peers and load.
  */
 
@@ -58,13 +58,13 @@ export function floorCell(page: FloorPage | undefined, nowWallMs: number): strin
   return oldest === 0 ? 'none' : formatDuration(nowWallMs - oldest);
 }
 
-/** Whether the node is authoritative, meaning that it has lost no acknowledged write in any partition: `yes`, or `no` with the reason. */
+/** Whether the node is sure that it has lost no acknowledged write in any partition: `yes`, or `no` with the reason. */
 export function vouchesCell(page: AntiEntropyPage | undefined): string {
   if (page === undefined) return nothing;
   return page.evidence.complete ? 'yes' : `no (${page.evidence.cause ?? 'unknown'})`;
 }
 
-/** Warns if hints cannot be delivered although their target is up. */
+/** Warns if hints cannot be delivered to a node that is up. */
 export function hintRemarks(name: string, page: z.infer<typeof hintsSchema> | undefined): readonly string[] {
   if (page === undefined || page.count === 0 || page.last_error === '') return [];
   return [`${name}: ${page.last_error}`];
@@ -133,10 +133,10 @@ export const peersSchema = z.object({
 });
 export type PeersPage = z.infer<typeof peersSchema>;
 
-/** How long before a certificate expires the warning starts. It leaves time to create new certificates and copy them to all nodes. */
+/** How early to warn about an expiring certificate. This leaves time to create new certificates and copy them to all nodes. */
 const renewBeforeMs = 21 * 86_400_000;
 
-/** Peer encryption: `TLS` or `plain`. If TLS is on but some peers connect without it, also shows how many. */
+/** Peer encryption: `TLS` or `plain`. If TLS is on, also shows how many peers are connected without it, if any. */
 export function peersCell(page: PeersPage | undefined): string {
   if (page === undefined || page.peers.length === 0) return nothing;
   const up = page.peers.filter((peer) => peer.up);

@@ -10,9 +10,7 @@ import { digestJsonOf } from '../admin/inspection-json.ts';
 import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
 import { cameOf, verdictOf, type WhyFields } from './why-sentences.ts';
 
-/**
- * Builds the response. All keys of a key group are stored in one record, so for a key in a group, the trace describes the group's record.
- */
+/** Builds the response. The keys of a key group share one record, so if `key` is in a group, the trace describes that shared record. */
 export function whyJson(
   key: Uint8Array,
   trace: KeyTrace,
@@ -73,7 +71,7 @@ function copyJson(
   { digest, valueBytes, arrival, siblings = [] }: Partial<TracedCopy> & Omit<TracedCopy, 'siblings'>,
   { newest, nowWallMs }: Now,
 ): Record<string, unknown> & { readonly newest: boolean } {
-  // Null if the copy was already on disk at startup, or if its arrival has been dropped from the node's recent history.
+  // Null if the copy was already on disk at startup, or if the node's recent history no longer records how it arrived.
   const arrived =
     arrival === undefined
       ? null
