@@ -27,7 +27,7 @@ export class ClientPause {
     this.#onEnd = onEnd;
   }
 
-  /** Starts a pause. If a pause is already in effect, it is never shortened, or downgraded from `all` to `write`. */
+  /** Starts a pause. A pause that is already in effect is neither shortened nor downgraded from `all` to `write`. */
   begin(forMs: number, mode: PauseMode): void {
     this.#untilMs = Math.max(this.#untilMs, this.#wallNow() + forMs);
     if (this.mode !== 'all') this.mode = mode;

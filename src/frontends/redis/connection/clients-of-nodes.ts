@@ -19,7 +19,7 @@ interface Server {
 }
 
 const channel = Buffer.from('clients');
-/** How long to wait for the other nodes. Later replies are omitted from the result. */
+/** How long to wait for the other nodes. Replies that arrive after this timeout are omitted from the result. */
 const answerMsMax = 250;
 
 export class ClientsOfNodes {

@@ -139,7 +139,7 @@ function hello(session: Session, words: Words): Reply | Promise<Reply> {
 
 function greeting(session: Session): Reply {
   return mapReply({
-    // Clients check for this name before they use Redis-only features. `INFO` describes the server in more detail.
+    // Clients check for this name before they use Redis-only features. `INFO` gives more detail about this server.
     server: textReply('redis'),
     version: textReply(redisVersion),
     proto: integerReply(session.protocol),

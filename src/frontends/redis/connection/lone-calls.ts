@@ -29,7 +29,7 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
   const slices = new TimeSlices();
   const encoder = new ReplyEncoder();
   if (areTogether) return encoded(encoder, await runTogether(session, calls, slices).catch(replyOfThrown));
-  // Encode each array or map reply immediately. As an object, it would take several times its encoded size on the heap until it is sent.
+  // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.
   const run = async (words: readonly Buffer[]): Promise<Reply> => {
     const reply = await runOne(session, words);
     return 'items' in reply || 'entries' in reply
@@ -60,7 +60,7 @@ function mayChange(words: readonly Buffer[]): boolean {
     // An invalid command changes nothing, since it is rejected when it runs.
     return false;
   }
-  // A read-only script may still publish.
+  // To be safe, treat every script as a possible write, even a read-only script.
   return (
     !(command.flags.includes('readonly') && command.script === undefined) && !reporting.has(command.name)
   );
@@ -130,14 +130,14 @@ async function runTogether(
 }
 
 /**
- * Maximum keys in one atomic read, which needs a few kilobytes of memory per key and does not yield. Atomic updates have a separate, lower
- * limit.
+ * The maximum number of keys in one atomic read. Such a read needs a few kilobytes of memory per key, and does not yield to the event loop.
+ * Atomic updates have a separate, lower limit.
  */
 const keysReadMax = 10_000;
 
 /**
- * Maximum number of server-wide commands, such as INFO or SCAN, in a transaction. They run before its other commands, do not yield, and may
- * have large replies.
+ * The maximum number of server-wide commands, such as INFO or SCAN, in a transaction. These commands run before the rest of the
+ * transaction, do not yield to the event loop, and may have large replies.
  */
 const serverCallsMax = 64;
 

@@ -5,8 +5,8 @@
  * The exceptions:
  * - Blind writes (`SET` without Paxos) of one key run concurrently and share an fsync. The node timestamps them in order, so the last write
  *   wins.
- * - Atomic updates of one key, such as `INCR`, run concurrently, since they are batched in order. So do scripts on one key group (keys
- *   stored as one unit, such as those with the same {hash tag}).
+ * - Atomic updates of one key, such as `INCR`, run concurrently, since they are batched in order. The same applies to scripts on one key
+ *   group (keys stored as one unit, such as those with the same {hash tag}).
  * - Requests that are forwarded to another region run concurrently, since that region preserves their order.
  * - A pub/sub message is sent once all earlier requests are done, but later requests don't wait for its delivery.
  * - A write that can wake a blocked client waits for all earlier writes, so that the woken client sees their results.
@@ -25,8 +25,8 @@ export class PendingQueue {
   /** The total size of the running requests. */
   runningBytes = 0;
   /**
-   * The number of running requests that need exclusive access (`alone`). It exceeds 1 only for requests that are batched on the same key
-   * group.
+   * The number of running requests that need exclusive access (`alone`). The number exceeds 1 only if the requests are batched on the same
+   * key group.
    */
   #runningAlone = 0;
   #groupOfAlone: Token | undefined;
@@ -54,8 +54,8 @@ export class PendingQueue {
     if (head === undefined) return;
     this.head = head.next;
     if (this.head === undefined) this.#tail = undefined;
-    // Unlink the request. If it has been promoted to V8's old generation, the link would keep all later requests in memory until the next
-    // major garbage collection.
+    // Unlink the request. If it has been promoted to V8's old generation, its `next` pointer would keep all later requests in memory until
+    // the next major garbage collection.
     head.next = undefined;
     this.length--;
   }
@@ -134,8 +134,8 @@ export class PendingQueue {
 }
 
 /**
- * Whether a request is a small blind write. Large writes must not run concurrently, because a large value is stored in a later event-loop
- * tick, and a later write could overtake it.
+ * Whether a request is a small blind write. Large writes must not run concurrently: a large value is not stored until a later event-loop
+ * tick, so the next write could overtake it.
  */
 function isShortPlainWrite({ isPlain, access, requestBytes }: PendingReply): boolean {
   return isPlain && access === 'write' && requestBytes <= limits.batchBytesMax;

@@ -1,6 +1,6 @@
 /**
  * Distinguishes requests that sat in kernel buffers while this process was stalled (frozen) from requests that were sent after the stall.
- * The difference matters if the client has disconnected. A request from before the end of the stall is then dropped
+ * The difference matters if the client has disconnected. In that case, a request that sat in a buffer is dropped
  * (replica/requests/stall-detector.ts). A request sent after the stall still runs, as in Redis, because its client has merely closed
  * without waiting for the reply.
  *

@@ -1,4 +1,4 @@
-/** `FUNCTION`, `FCALL` and `FCALL_RO`: manage cluster-wide libraries of Lua functions, and call these functions. */
+/** `FUNCTION`, which manages cluster-wide libraries of Lua functions, and `FCALL` and `FCALL_RO`, which call those functions. */
 
 import { matchesGlob } from '../../../core/glob.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';

@@ -1,4 +1,4 @@
-/** Loads a function library by wrapping its code in a script, which either lists the registered functions or calls one of them. */
+/** Loads a function library by wrapping its code in a script. The script either lists the registered functions or calls one of them. */
 
 import type { Parts } from '../../../core/parts.ts';
 import { exactTime } from '../../../core/time-bounds.ts';
@@ -11,7 +11,7 @@ import { libraryNameOf, type Library, type LibraryFunction } from './library.ts'
 import { refusal } from '../scripts/script-header.ts';
 
 const beginning = Buffer.from('return _LIBRARY(function(...)');
-/** A stub execution context for loading. While it loads, a library can't access keys or publish messages. */
+/** A stub execution context for loading a library. A library cannot access keys or publish messages while it loads. */
 const nowhere: OperationOfCells = {
   time: exactTime(0),
   valueBytesMax: 0,

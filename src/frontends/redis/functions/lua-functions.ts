@@ -1,12 +1,15 @@
 /**
  * The Lua code that registers and calls the functions of a library.
  *
- * Like a script, each call starts with a fresh Lua state. It therefore first runs the library's code to register the functions, and then
- * calls the requested function. The library's top-level code sees only `redis.register_function` and a few constants. The library's
+ * Like a script, each call starts with a fresh Lua state. Each call therefore first runs the library's code to register the functions, and
+ * then runs the requested function. The library's top-level code sees only `redis.register_function` and a few constants. The library's
  * functions see the same globals as scripts, except `KEYS` and `ARGV`, which are passed as arguments.
  */
 
-/** Part of the Lua prelude that runs before each script. It must be placed after the definitions of the prelude's locals that it uses. */
+/**
+ * Part of the Lua prelude, the setup code that runs before any script. This part uses the prelude's local variables, so it must come after
+ * their definitions.
+ */
 export const functionsPrelude = `
 local flagNames = {}
 for name in ('no-writes allow-oom allow-stale no-cluster allow-cross-slot-keys'):gmatch('%S+') do flagNames[name] = true end

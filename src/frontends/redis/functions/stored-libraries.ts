@@ -1,8 +1,9 @@
 /**
  * The function libraries that all nodes share.
  *
- * The libraries are fields of one hash, which is replicated like any other key. Each node caches them, and checks for changes with a quorum
- * read before each call. Concurrent calls share one read. A library is therefore visible on all nodes once `FUNCTION LOAD` is acknowledged.
+ * The libraries are fields of one hash, which is replicated like any other key. Each node caches the libraries, and checks for changes with
+ * a quorum read before each call. A library is therefore visible on all nodes once `FUNCTION LOAD` is acknowledged. Concurrent calls share
+ * one read.
  */
 
 import { textOf } from '../collections/elements.ts';
@@ -121,7 +122,9 @@ export class StoredLibraries {
     return this.#known;
   }
 
-  /** Loads a stored library. If this node can't load it, it is treated as having no functions, so that the other libraries still work. */
+  /**
+   * Loads a stored library. A library that this node cannot load is treated as having no functions, so that the other libraries still work.
+   */
   #readStored(name: string, code: Buffer): Library {
     try {
       return this.#read(code);

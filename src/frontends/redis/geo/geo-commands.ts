@@ -45,7 +45,7 @@ const storedKeys: CommandKeys = {
 interface Search {
   readonly from: (cell: KeyCell) => Place;
   readonly area: { readonly radius: number } | { readonly width: number; readonly height: number };
-  /** The length of the reply's distance unit, in metres. */
+  /** The distance unit of the reply, in metres: for example, 1,000 for `KM`. */
   readonly unit: number;
   readonly order: 'asc' | 'desc' | undefined;
   readonly count: number;
@@ -178,7 +178,7 @@ function search(cell: KeyCell, wanted: Search): Reply {
   );
 }
 
-/** Defines a legacy radius command, which may store its results, and its read-only variant. */
+/** Defines a legacy radius command such as `GEORADIUS`, and its read-only `_RO` variant. */
 function withinRadius(
   name: string,
   centre: string,
@@ -296,8 +296,8 @@ function optionsFrom(words: Words, known: Start & { readonly extras?: RegExp }):
   let [count, isAny] = [Infinity, false];
   const shows = new Set<string>();
   const isFixed = area !== undefined;
-  // An option may be repeated (go-redis does this), and the last occurrence wins. Alternatives, such as `BYRADIUS` and `BYBOX`, exclude
-  // each other.
+  // An option may be repeated (go-redis does this), and the last occurrence wins. But some options, such as `BYRADIUS` and `BYBOX`, are
+  // mutually exclusive.
   const given = new Set<string>();
   const mayBe = (option: string, other: string): boolean => {
     if (isFixed || given.has(other)) return false;

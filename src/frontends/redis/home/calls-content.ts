@@ -1,5 +1,5 @@
 /**
- * The wire format for forwarding a client's calls to the home region of their keys, which is the region that executes writes to those keys.
+ * The wire format for forwarding a client's calls to the home region of their keys. A key's home region executes the writes to that key.
  *
  * Each request and response has a header and a list of binary parts. A request's parts are the watched keys and the arguments of each call.
  * A response's parts are the replies, already encoded for the client.
@@ -16,7 +16,8 @@ export interface CallsHead {
   readonly database: number;
   readonly protocol: ProtocolVersion;
   /**
-   * The client's permissions; undefined if its region has no users. The home region needs them because a script may access undeclared keys.
+   * The client's permissions; undefined if the client's region has no users. The home region needs the permissions because a script may
+   * access undeclared keys.
    */
   readonly rights: User['rights'] | undefined;
   readonly steps: readonly OperationHead[];
@@ -32,11 +33,11 @@ interface OperationHead {
 
 /** The header of a response. If there are fewer replies than the request has `steps`, the remaining calls were not started. */
 export interface AnswersHead {
-  /** The smallest number of replicas that acknowledged any of the writes; undefined if nothing was written. */
+  /** The number of replicas that acknowledged the least-replicated write; undefined if nothing was written. */
   readonly holders: number | undefined;
   /**
    * The version ids of the changed keys. The keys themselves follow the replies in the binary parts. An empty string means that the key was
-   * deleted from a key group (several keys stored as one record), which leaves no version.
+   * deleted from a key group (several keys stored as one record). Such a delete leaves no version.
    */
   readonly changed: readonly string[];
 }

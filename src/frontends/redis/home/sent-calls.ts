@@ -1,9 +1,9 @@
 /**
- * Forwards calls to the home region of their keys, which is the region that executes their writes. The whole call is sent, and the replies
- * come back encoded for the client.
+ * Forwards calls to the home region of their keys. A key's home region is the region that executes writes to that key. The whole call is
+ * sent, and the replies come back encoded for the client.
  *
- * The calls of a connection keep their order, and are batched: while one batch is in flight, later calls wait, and then share one round
- * trip. A blocking call is sent alone, since it would delay the replies to other calls.
+ * The calls of a connection keep their order, and are batched. Calls that arrive while a batch is in flight are sent together in the next
+ * batch. A blocking call is sent alone, since it would delay the replies to other calls.
  */
 
 import { StoreError } from '../../../core/errors.ts';
@@ -41,7 +41,7 @@ export function sendCall(session: Session, region: string, call: Call): Promise<
 
 /**
  * Runs a call in another region without blocking. A blocking command is wrapped in a one-call transaction, because commands in a
- * transaction never block. This works with every release that the home region may run.
+ * transaction never block. This needs no protocol support, so it works whichever release the home region runs.
  */
 export async function sendCallAtOnce(session: Session, region: string, call: Call): Promise<Reply> {
   if (!call.command.isBlocking) return await sendCall(session, region, call);
@@ -119,8 +119,7 @@ function sendOperations(session: Session, operations: readonly SentOperation[]):
 }
 
 /**
- * Sends a batch and resolves to the replies. They may cover only a prefix of `operations`, but there is at least one. `signal` cancels a
- * blocking call.
+ * Sends a batch, and resolves to at least one reply. The replies may cover only a prefix of `operations`. `signal` cancels a blocking call.
  */
 async function send(
   session: Session,
@@ -188,7 +187,7 @@ async function sendWaiting(
   operations: readonly SentOperation[],
 ): Promise<readonly Reply[]> {
   const leaving = new AbortController();
-  /** One entry per cancellation: a function that builds the client's reply if the call popped nothing. Only the first entry is used. */
+  /** Each cancellation adds a function here. If the call popped nothing, the first function builds the client's reply. */
   const endings: (() => Reply)[] = [];
   const leave = (end: () => Reply): void => {
     endings.push(end);
@@ -206,8 +205,8 @@ async function sendWaiting(
   // The client may have disconnected while an earlier command was in flight.
   if (session.isGone) return [leftWaiting];
   const { access } = session.server;
-  // The home region uses the permissions that were sent with the call. If they change while the call is blocked, this node must recheck
-  // them.
+  // The home region uses the permissions that were sent with the call. So this node must recheck the call if the permissions change while
+  // it is blocked.
   const endJudging = access.onChange(() => {
     const [call] = operations.flatMap(({ calls }) => calls);
     const refusal = call && refusalOfCall(session, call);
@@ -216,6 +215,6 @@ async function sendWaiting(
   const replies = await send(session, operations, leaving.signal).finally(endJudging);
   session.waiter = undefined;
   const [end] = endings;
-  // Prefer a real reply over the cancellation, since the home region may have popped an element just before it was cancelled.
+  // Prefer the home region's reply, since the call may have popped an element just before it was cancelled.
   return replies[0] === leftWaiting && end !== undefined ? [end()] : replies;
 }

@@ -1,6 +1,6 @@
 /**
- * Runs the Redis commands that other regions forward to this region (sent-calls.ts). They run with the same concurrency as a client's
- * pipeline.
+ * Runs the Redis commands that other regions forward to this region (sent-calls.ts). The commands run with the same concurrency as those of
+ * a client's pipeline.
  *
  * A key's home region is the region that executes its writes. The sending region authenticates each user, and sends the user's permissions
  * with the commands. Commands from users with different permissions are never batched together.
@@ -33,7 +33,7 @@ const tooLong = errorReply(
 );
 const headRoomBytes = 1_024;
 const replyRoomBytes = 512;
-/** The maximum number of changed keys that a response reports. It is enough for a typical pipeline or transaction. */
+/** The maximum number of changed keys that a response reports. The limit is high enough for a typical pipeline or transaction. */
 const changesToldMax = 256;
 /** The maximum number of cached `ServerView`s, one per distinct set of permissions. Real applications stay well below it. */
 const viewsMax = 1_000;
@@ -41,7 +41,7 @@ const viewsMax = 1_000;
 /** Registers the handler for commands that other regions forward. */
 export function serveDistantCalls(server: ServerView): void {
   const encoder = new ReplyEncoder();
-  /** One view of the frontend per set of permissions. */
+  /** One `ServerView` per set of permissions. */
   const views = new Map<string, ServerView>();
   const viewFor = (rights: CallsHead['rights']): ServerView => {
     // If authentication is disabled, reuse the local view, so that forwarded and local commands share the same per-key queues.

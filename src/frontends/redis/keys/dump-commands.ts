@@ -13,7 +13,7 @@ export const dumpCommands: readonly Command[] = [
   defineCommand(
     'dump key',
     'generic readonly 2.6.0 nondeterministic_output',
-    'Serializes a value in the format of Redis, without its expiry and its content type.',
+    'Serialises a value in the format of Redis, without its expiry or content type.',
     ({ value }) => (value === undefined ? nullReply : { kind: 'bulk', value: dumpOf(value) }),
   ),
   defineCommand(
@@ -24,7 +24,7 @@ export const dumpCommands: readonly Command[] = [
   ),
 ];
 
-/** Adds the key name to any error. When Redis moves many keys with `MIGRATE`, the error text is all that its user sees. */
+/** Runs `RESTORE`, and adds the key name to any error. A user who moves many keys from Redis with `MIGRATE` sees only the error text. */
 function restore(cell: KeyCell, words: Words): Reply {
   try {
     return restoreValue(cell, words);

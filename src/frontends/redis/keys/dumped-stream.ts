@@ -25,7 +25,7 @@ import { listpackIn, listpackOf, type DumpReader } from './packed-lists.ts';
 /** Entries per listpack node, as in Redis. */
 const entriesOfNode = 100;
 const idBytes = 16;
-/** Flags of a listpack entry: it is deleted, or it has the same field names as the listpack's master entry. */
+/** Flags of a stream entry in a listpack: the entry is deleted; the entry has the same field names as the listpack's master entry. */
 const deletedFlag = 1;
 const sameFieldsFlag = 2;
 /** The consumer name that Redis shows for a pending entry that has no consumer. */
@@ -96,7 +96,7 @@ function groupParts({ name, lastId, entriesRead, pending, consumers }: GroupCont
   ];
 }
 
-/** The RDB type codes for streams that Redis 5, 7.0, 7.2, 8.6 and 8.8 introduced, in that order. Each format extends the previous one. */
+/** The RDB type codes for streams, introduced in Redis 5, 7.0, 7.2, 8.6 and 8.8 respectively. Each format extends the previous one. */
 const streamTypes = [15, 19, 21, 26, 27] as const;
 export type StreamType = (typeof streamTypes)[number];
 

@@ -4,8 +4,8 @@
  *   u8 type · value · u16 format version · u64 CRC-64 of all preceding bytes, both little-endian
  *
  * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the types. This store writes types that every Redis version reads, except that
- * streams need Redis 7 and hashes with field expiries need Redis 7.4. It reads the types of Redis 2.2 to 8.8 and of Valkey up to 9.1, but
- * no module types and no arrays.
+ * streams need Redis 7 and hashes with field expiries need Redis 7.4. This store reads the types of Redis 2.2 to 8.8 and of Valkey up to
+ * 9.1, except for module types and the array type.
  */
 
 import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
@@ -129,7 +129,7 @@ export interface CollectionForm {
 }
 
 /**
- * Returns the reason why this store does not support a value type, or undefined if it does. The reader must be at the start of the value.
+ * Returns the reason why a value type is unsupported, or undefined if the type is supported. The reader must be at the start of the value.
  */
 export function lackIn(reader: DumpReader, type: number): string | undefined {
   if (type === 6 || type === 7)
@@ -157,7 +157,8 @@ export function formIn(reader: DumpReader, type: number): CollectionForm {
 }
 
 /**
- * The encoding of a hash with field expiries. Each field starts with its expiry: 0 for none, or 1 plus its offset from the earliest expiry.
+ * The encoding of a hash with field expiries. Each field starts with its expiry, encoded as `expiry - leastMs + 1`, or as 0 if it has none.
+ * `leastMs` is the earliest expiry in the hash.
  */
 function expiringHashForm(leastMs: bigint): CollectionForm {
   const next: CollectionForm['next'] = (reader, limits) => {
@@ -173,7 +174,10 @@ function expiringHashForm(leastMs: bigint): CollectionForm {
   return { kind: 'hash', isCounted: true, next };
 }
 
-/** Clamps an expiry to the range that the store supports. This is harmless at the lower bound, which is in the past anyway. */
+/**
+ * Clamps an expiry to the range that the store supports. Raising an expiry to the lower bound is harmless, since both times are in the
+ * past.
+ */
 function expiryIn(atMs: bigint | number): number {
   if (!Number.isInteger(Number(atMs))) throw new RangeError('an expiry is not a number');
   return Math.max(1, Math.min(Number(atMs), wallMsMax));

@@ -73,7 +73,7 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
           !readsAsDeleted(digest, nowMs) &&
           !(isAll && Buffer.from(key.subarray(0, keptPrefix.length)).equals(keptPrefix)),
       );
-      // Run no more deletes concurrently than a client pipeline could, so that other clients are still served.
+      // Limit the concurrent deletes to the maximum depth of a client pipeline, so that other clients are still served.
       await forEachKey(living, deleteKey, () => clientLimits.clientPipelineMax);
     }
   } catch (error) {

@@ -1,8 +1,9 @@
 /**
  * Commands on keys of any type: `DEL`, `EXISTS`, `TYPE`, `OBJECT` and others.
  *
- * `DEL` returns an exact count, because it checks and deletes each key in one Paxos round. This slows down later blind writes to that key.
- * `UNLINK`, which cache libraries use, is a quorum read followed by a quorum delete, unless the key is already managed by Paxos.
+ * `DEL` returns an exact count, because it checks and deletes each key in one Paxos round. The key is then managed by Paxos, which slows
+ * down later blind writes to it. `UNLINK`, which cache libraries use, is a quorum read followed by a quorum delete, unless the key is
+ * already managed by Paxos.
  */
 
 import type { Command, KeyHandler } from '../command.ts';

@@ -19,8 +19,8 @@ export class LivingKeys {
   }
 
   /**
-   * Counts an entry unless it is deleted or expired. One entry may stand for a large key group (keys stored as one record), and then adds
-   * the group's key count. When sampling, each entry represents `weight` entries.
+   * Counts an entry unless it is deleted or expired. An entry that stands for a large key group (keys stored as one record) adds the
+   * group's key count. When sampling, each entry represents `weight` entries.
    */
   add({ digest, keysOfGroup = 1 }: KeyEntry, nowMs: number, weight = 1): void {
     if (readsAsDeleted(digest, nowMs)) return;

@@ -56,7 +56,7 @@ export function* listpackIn(bytes: Buffer): Generator<BinaryText> {
   for (let code = reader.byte(); code !== 0xff; code = reader.byte()) {
     const start = reader.at - 1;
     yield listpackEntry(reader, code);
-    // Skip the length that follows each entry for backward iteration.
+    // Each entry is followed by its length, for backward iteration. Skip that length.
     reader.take(backwardBytes(reader.at - start));
   }
 }
@@ -79,7 +79,7 @@ export function listpackOf(elements: readonly (BinaryText | number | bigint)[]):
   const head = Buffer.alloc(6);
   const bytes = Buffer.concat([head, ...parts, Buffer.of(0xff)]);
   bytes.writeUInt32LE(bytes.length);
-  // If the count does not fit into this field, the reader has to count the elements.
+  // The element count. The value 0xffff means that the count does not fit, and that a decoder must count the elements itself.
   bytes.writeUInt16LE(Math.min(elements.length, 0xffff), 4);
   return bytes;
 }

@@ -1,9 +1,10 @@
 /**
  * Lists keys: `SCAN`, `KEYS`, `DBSIZE`.
  *
- * All three query the replicas of every partition and, like a read, need a quorum of R. A cursor is a position in token order
- * (`scan-cursor.ts`), so it is valid on every node and never expires, and any number of scans can run concurrently. A key that exists
- * during the whole scan is returned exactly once.
+ * All three commands query the replicas of every partition. Like a read, they need a quorum of R replicas. A cursor is a position in token
+ * order (`scan-cursor.ts`), so it is valid on every node and never expires. Any number of scans can run concurrently. A key that exists
+ * during the whole scan is returned exactly once, except that a key group may be listed again if the client switches nodes or the node
+ * forgets the position.
  *
  * Cluster-mode clients query every node, and get from each node only the keys in its hash slots.
  *
@@ -162,8 +163,8 @@ function readableFrom(
 }
 
 /**
- * Scans until it has about `count` live keys or reaches a work limit. It always moves past the current cursor, or the scan would never
- * advance.
+ * Scans until about `count` live keys are found or a work limit is reached. The next cursor is always beyond the current one, so that the
+ * scan makes progress.
  */
 async function pageOfLiving(
   session: Session,
@@ -187,7 +188,8 @@ async function pageOfLiving(
     living += liveKeys(session, shownOf(session, page.entries), undefined).length;
     const isLongEnough =
       living >= count ||
-      // With a prefix, non-matching key groups cost reads but yield no entries. So stop once the page size has grown to its maximum.
+      // With a prefix, key groups that do not match are still read, but yield no entries. So stop once the page size has grown to its
+      // maximum.
       (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
       pages >= clientLimits.redisScanPagesMax;
@@ -238,7 +240,8 @@ function tooManyKeys(): CommandError {
 }
 
 /**
- * Returns the first key after a random position in token order. If a key group comes first, the search starts at a random key of the group.
+ * Returns the first key after a random position in token order. If the position is followed by a key group, starts at a random key of that
+ * group.
  */
 async function randomKey(session: Session): Promise<Reply> {
   const { random } = session.server;
@@ -271,8 +274,8 @@ async function countLiving(session: Session): Promise<LivingKeys> {
     );
   }
   const living = new LivingKeys();
-  // Where possible, use the stored key count of a large key group instead of listing it, which takes seconds. Clients often request the
-  // count as they connect.
+  // Listing a large key group takes seconds, and clients often request the key count as they connect. So use the group's stored key count
+  // where possible.
   const seesWholeGroups = session.mayReadAll && session.server.database.index === 0;
   const countsGroupsAbove = seesWholeGroups ? clientLimits.keysPageMax : Infinity;
   for await (const entries of pagesOf(session, { countsGroupsAbove })) {

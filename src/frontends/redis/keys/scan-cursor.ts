@@ -1,16 +1,16 @@
 /**
- * `SCAN` cursors. A cursor is a position in token order, encoded as a number that every client can store.
+ * `SCAN` cursors. A cursor is a position in the ring's token order, encoded as a number that every client can store.
  *
  * Many clients store a cursor in a double or a signed 64-bit integer, so cursors stay below 2^53. An ordinary cursor is `2^53 - 2^40` plus
  * the upper 40 bits of the next key's token.
  *
- * All keys of a key group (keys stored as one record) have the same token. A page may end inside a group, but the last key returned does
- * not fit in the cursor. So the node that issues the cursor remembers that key in a numbered slot. The cursor is then `2^53 - 2^40 × (1 +
- * slot)` plus the upper 40 bits of the group's token. Any other node that receives this cursor lists the whole group again. Keys may then
- * be repeated, but none is skipped, and the scan terminates.
+ * All keys of a key group (keys stored as one record) have the same token. A page of results may end inside a group, but the last key
+ * returned does not fit in the cursor. So the node that issues the cursor remembers that key in a small table, at an index `i` from 1 to
+ * 255. The cursor is then `2^53 - 2^40 × (1 + i)` plus the upper 40 bits of the group's token. Any other node that receives this cursor
+ * lists the whole group again. Keys may then be repeated, but none is skipped, and the scan terminates.
  *
  * Any other number is read as a full 64-bit token, which was the cursor format of the first release. One such token in 65,536 falls in the
- * range of the newer formats.
+ * range of the newer formats, and is misread.
  */
 
 import type { Token } from '../../../core/ring/token.ts';
@@ -19,7 +19,7 @@ import { CommandError } from '../reply.ts';
 
 const places = 2 ** 40;
 const firstPlace = 2 ** 53 - places;
-/** The number of slots in which a node remembers scan positions inside key groups. */
+/** The number of scan positions inside key groups that a node remembers. */
 const remembered = 255;
 const cursorEnd = 1n << 64n;
 

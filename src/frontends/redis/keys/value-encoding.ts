@@ -1,6 +1,6 @@
 /**
- * The encoding names of Redis 7.0, for `OBJECT ENCODING`. Tools use them to infer whether a value is small. This store does not actually
- * use these encodings.
+ * The encoding names of Redis 7.0, for `OBJECT ENCODING`. Tools use these names to infer whether a value is small. This store does not
+ * actually use the encodings.
  */
 
 import type { KeyValue } from '../../values/key-value.ts';
