@@ -29,7 +29,7 @@ export interface Flight {
   readonly isLost: boolean;
 }
 
-/** One frame of the animation: messages that are in flight together. Scenes are listed in causal order. */
+/** One scene of the animation: messages that are in flight together. Scenes are listed in causal order. */
 export interface Scene {
   /** Virtual time since the start of the run. */
   readonly micros: number;
@@ -48,7 +48,7 @@ export interface Copy {
   readonly key: string;
   /** Undefined for a tombstone. */
   readonly value: string | undefined;
-  /** Whether no node has a later version. */
+  /** True if no node has a later version. */
   readonly isNewest: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Turns a simulator trace into scenes, the frames of the playground's animation. Selects the messages worth showing, groups them, and
- * writes a caption for each group.
+ * Turns a simulator trace into scenes, which the playground animates one after another. Selects the messages worth showing, groups them,
+ * and writes a caption for each group.
  *
  * The messages within a scene are causally independent: if a node receives one message and then sends another, the second belongs to a
  * later scene. Heartbeats, gossip about tombstone GC watermarks, and anti-entropy rounds that find no difference are left out.
@@ -67,7 +67,7 @@ export function scenesOf(lines: readonly TraceLine[]): Scene[] {
 /** Groups trace lines into shots (scenes under construction), and tracks the messages that each node has received. */
 class Shots {
   readonly #shots: Shot[] = [];
-  /** For each node, the index of the latest shot that contains a message it has received. */
+  /** For each node, the index of the latest shot from which the node has received a message. */
   readonly #heard = new Map<string, number>();
   readonly #sentIn = new Map<string, number>();
   #first = 0;
@@ -214,7 +214,7 @@ function clauseOfNode({ kind, node: subject = '', event, text = '' }: TraceLine)
   return {
     subject,
     name: 'has',
-    sentence: (node, _, isOne) => `${node} ha${isOne ? 's' : 've'} it on disk.`,
+    sentence: (node, _, isOne) => `${node} ha${isOne ? 's' : 've'} the write on disk.`,
   };
 }
 

@@ -3,8 +3,8 @@ import { assert } from '../core/errors.ts';
 /** The source of randomness. The simulator seeds it, so that the same seed always produces the same history. */
 export interface Random {
   /**
-   * Returns an integer in [0, bound). `bound` must be an integer from 1 to 2^32, so round fractional values, such as measured durations,
-   * first.
+   * Returns an integer in [0, bound). `bound` must be an integer from 1 to 2^32, so the caller must round fractional values such as
+   * measured durations.
    */
   below(bound: number): number;
 }

@@ -47,7 +47,7 @@ export interface ClusterOffer {
   readonly hasMet: boolean;
 }
 
-/** Manages this node's cluster id. The handshake compares cluster ids before anything else. */
+/** Manages this node's cluster id. The handshake compares cluster ids before it checks membership and incarnations. */
 export interface ClusterAdmission {
   readonly id: string | undefined;
   /** Whether this node has seen the peer before, with the same disk generation. */
@@ -90,7 +90,7 @@ export interface TransportHandler {
   onDisconnected(peer: PeerIdentity, reason: string): void;
   /**
    * Called when a peer refuses this node as unknown, possibly on every connection attempt. `recordVersion` is the version of the peer's
-   * cluster record or, if the peer has removed this node's region, the version that removed it.
+   * cluster record. If the peer has removed this node's region, it is instead the version in which the region was removed.
    */
   onUnknown(by: NodeId, recordVersion: number): void;
   /**
@@ -118,8 +118,8 @@ export interface Transport {
   start(handler: TransportHandler): Promise<void>;
   /**
    * Replaces the set of peers, and closes connections to former peers. Only members, and nodes that have newly joined another region, may
-   * connect. `record` is the cluster record that lists the members. Its version is sent to unknown nodes when they are refused, and all
-   * nodes must support its compatibility level.
+   * connect. `record` is the cluster record that lists the members. A refusal of an unknown node includes that record's version. All nodes
+   * must support the record's compatibility level.
    */
   setPeers(peers: readonly PeerPlace[], record: PeersRecord): void;
   /**

@@ -25,6 +25,6 @@ export function childEnvironment(): NodeJS.ProcessEnv {
 
 /** Flushes the compile cache to disk. Node.js otherwise writes it on exit, which a killed process never reaches. */
 export function saveCompileCache(): void {
-  // Node 20 lacks this function, so it can't be a named import.
+  // Node 20 lacks `flushCompileCache`, so a named import of it would fail there.
   if (isCheckout) nodeModule.flushCompileCache();
 }

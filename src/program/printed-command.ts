@@ -1,6 +1,6 @@
 /**
- * Formats the command lines that messages suggest to the user. They can be pasted unchanged into the same terminal, and then act on the
- * same cluster.
+ * Formats the command lines that messages suggest to the user. Such a command line can be pasted unchanged into the same terminal, and then
+ * acts on the same cluster.
  */
 
 import { basename, delimiter, dirname, relative } from 'node:path';
@@ -19,7 +19,7 @@ export function quoted(word: string, platform = process.platform): string {
 /** The command that invokes this program. `script` is the path of the running script, which may be a symlink. */
 export function programName(script: string, environment: NodeJS.ProcessEnv): string {
   const name = 'mini-dynamo';
-  // npm adds the project's executables to the PATH (also when it is run by make), but the user's shell may not have them.
+  // npm adds the project's executables to the PATH, also when make runs npm. The user's shell may not find them, so suggest `npx`.
   if (environment['npm_command'] !== undefined) return `npx ${name}`;
   const isOnPath = (environment['PATH'] ?? '').split(delimiter).includes(dirname(script));
   if (basename(script) === name && isOnPath) return name;

@@ -4,7 +4,7 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const programLimits = {
-  /** A peer connection is reopened if it receives no data for this multiple of `timing.peerDownAfterMs` (6.4 s by default). */
+  /** A silent peer connection is reopened after `timing.peerDownAfterMs` multiplied by this factor. The product is 6.4 s by default. */
   peerSilenceFactor: 4,
   /** Maximum workers per node. More workers would waste CPU on heartbeats to each other. */
   workersMax: 64,
@@ -17,7 +17,7 @@ export const programLimits = {
   nodesFileBytesMax: 1 * mebibyte,
   /** The interval at which a node checks its users file for changes; a check costs 20 µs. */
   usersCheckMs: 2_000,
-  /** The interval at which a node checks for readiness changes and failed requests to log; a check costs 50 µs. */
+  /** The interval at which a node checks whether it should log a readiness change or failed requests; a check costs 50 µs. */
   serviceCheckMs: 1_000,
   /** How long a node must stay ready before its recovery is logged. Also the grace period at startup before "not ready" is logged. */
   serviceSteadyMs: 10_000,
@@ -25,7 +25,7 @@ export const programLimits = {
   failureLineMs: 60_000,
   /** Maximum size of a reply that a command accepts from a node: the maximum value size plus a margin. */
   clientReplyBytesMax: 80 * mebibyte,
-  /** Maximum length of a line in an import file. It fits a key and the largest value with every character escaped. */
+  /** Maximum length of a line in an import file. It is enough for a key and the largest value with every character escaped. */
   importLineBytesMax: 129 * mebibyte,
   /** Maximum number of lines that may fail before an import stops. Each failed line is reported. */
   importFaultsMax: 20,

@@ -1,9 +1,9 @@
 /**
  * Rewrites a shared file, such as `nodes.json`, in place.
  *
- * The file keeps its inode, and so its owner, group and mode, and a container that bind-mounts it sees the change. Renaming a new file over
- * it would lose these properties. The new text is first fsynced to `<file>.new`, so that a complete copy survives a power loss.
- * `<file>.new` also serves as a lock against concurrent rewrites.
+ * The file keeps its inode. Its owner, group and mode are therefore preserved, and a container that bind-mounts it sees the change.
+ * Renaming a new file over it would achieve neither. The new text is first fsynced to `<file>.new`, so that a complete copy survives a
+ * power loss. `<file>.new` also serves as a lock against concurrent rewrites.
  */
 
 import { chmod, chown, open, readFile, realpath, rm, stat } from 'node:fs/promises';
@@ -14,15 +14,15 @@ import { CommandFailure } from './command-failure.ts';
 import { reasonOf } from './system-error.ts';
 
 /**
- * How long to wait for the lock. A rewrite takes milliseconds, so a `.new` file that persists this long was left by a power loss or a
- * killed command.
+ * How long to wait for the lock. A rewrite takes milliseconds, so a `.new` file that exists for this long must have been left by a power
+ * loss or a killed command.
  */
 const waitMsMax = 10_000;
 const lookAgainMs = 50;
 
 /**
- * Replaces the text of a file with the result of `next`. `next` runs under the lock, so it can safely read the file. A missing
- * file is created with the permissions of `model`. On failure, throws `CommandFailure` and leaves the file unchanged.
+ * Replaces the text of a file with the result of `next`. That function runs under the lock, so it can safely read the file. A missing file
+ * is created with the permissions of the file at `model`. On failure, throws `CommandFailure` and leaves the file unchanged.
  */
 export async function rewriteFile(
   path: string,
@@ -100,7 +100,7 @@ async function overwrite(path: string, bytes: Buffer): Promise<void> {
   const file = await open(path, 'r+');
   try {
     const { size } = await file.stat();
-    // Pad with newlines to the old length, so that a node that reads the file before it is truncated still sees valid JSON.
+    // Pad with newlines to the old length. A node that reads the file before the truncation then still sees valid JSON.
     const rest = Buffer.alloc(Math.max(0, size - bytes.length), '\n');
     await file.writeFile(Buffer.concat([bytes, rest]));
     await file.truncate(bytes.length);

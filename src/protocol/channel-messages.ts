@@ -52,7 +52,9 @@ export interface SubscriptionsRequest {
   readonly kind: 'subscriptions';
   readonly timeoutMs: number;
   readonly of: SubscriptionKind;
-  /** The channels or patterns for which to count subscribers, even if the count is 0. Defaults to all that have subscribers. */
+  /**
+   * The channels or patterns whose subscribers to count. Each is reported even if its count is 0. Defaults to all that have subscribers.
+   */
   readonly names?: readonly string[] | undefined;
   /** A pattern that the names must match. */
   readonly matching?: string | undefined;

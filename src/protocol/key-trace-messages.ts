@@ -1,4 +1,7 @@
-/** The RPC that asks a member for its copy of a key, and for how that copy arrived. Operators use it to trace a key across all members. */
+/**
+ * The RPC that asks a member for its copy of a key, and for the path by which that copy arrived. Operators use this RPC to trace a key
+ * across all members.
+ */
 
 import type { NodeId } from '../core/config.ts';
 import { isErrorCode, type ErrorCode } from '../core/errors.ts';
@@ -28,7 +31,7 @@ export interface Arrival {
 export interface TracedCopy {
   readonly digest: VersionDigest;
   readonly valueBytes: number;
-  /** How the version arrived. Undefined if it was already on disk when the node started, or arrived too long ago. */
+  /** How the version arrived. Undefined if it was already on disk when the node started, or if the node no longer remembers its arrival. */
   readonly arrival: Arrival | undefined;
   /**
    * The siblings (concurrent versions) in this copy; empty if the key does not keep siblings. Each sibling's checksum is computed over its

@@ -18,7 +18,10 @@ import { isNodeId } from '../core/config.ts';
 import { formOf, jsonIn } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
 
-/** `ask` requests the newest record, `tell` sends it. `prepare` and `accept` are the Paxos phases for `version`. */
+/**
+ * `ask` requests the newest cluster record, and `tell` sends one. `prepare` and `accept` are the Paxos phases that choose the record with
+ * the given `version`.
+ */
 export type RecordStep =
   | { readonly step: 'ask' }
   | { readonly step: 'tell'; readonly record: ClusterRecord }

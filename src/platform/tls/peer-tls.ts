@@ -3,10 +3,10 @@
  *
  * Both ends present a certificate. It must be signed by a CA in the receiver's `ca` file, and must be valid for the node id that the sender
  * claims in its hello message (`peer-certificate.ts`). So only the holder of n3's key can connect as n3. An inbound connection with a bad
- * certificate is refused only after its hello, so that the reason can be sent back and appears in the logs of both nodes. The dialling node
+ * certificate is refused only after its hello. The reason can then be sent back, and appears in the logs of both nodes. The dialling node
  * sends its hello only after the other node has presented a valid certificate.
  *
- * TLS connections are recognised by their first byte, the TLS record type, which no plaintext peer or client sends first. The TLS handshake
+ * A TLS connection is recognised by its first byte, the TLS record type. No plaintext connection starts with that byte. The TLS handshake
  * has the same timeout as the peer handshake.
  */
 
@@ -99,7 +99,7 @@ export class PeerTls {
       secureContext: this.#options.credentials.current().context,
       minVersion: 'TLSv1.3',
       rejectUnauthorized: true,
-      // `judge` checks the name in the certificate, so that both ends learn of a refusal.
+      // Skip Node's host name check. `judge` checks the name in the certificate later, so that both ends learn of a refusal.
       checkServerIdentity: () => undefined,
     });
     if (this.mode === 'optional') {

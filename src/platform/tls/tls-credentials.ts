@@ -2,9 +2,9 @@
  * The TLS credentials of a node: its certificate, its private key, and the CAs that it trusts.
  *
  * To renew the credentials, replace their files. A new connection triggers a check of the files, at most once every few seconds, and
- * changed files are reloaded. The three files cannot be replaced atomically, so if they are invalid, an error is logged and the old
- * credentials stay in use. Invalid files are read again at each check, because a certificate from a CA whose clock is ahead becomes valid
- * later. Open connections keep the credentials that they started with.
+ * changed files are reloaded. The three files cannot be replaced atomically, so a check may find them invalid. An error is then logged, and
+ * the old credentials stay in use. Invalid files are read again at each check, because a certificate can become valid with time, for
+ * example if its CA's clock is ahead. Open connections keep the credentials that they started with.
  */
 
 import { readFileSync, statSync } from 'node:fs';
@@ -53,7 +53,7 @@ export class TlsCredentials {
   #current: Credentials;
   /** A fingerprint of the files in use, to detect changes. */
   #stamp: string;
-  /** The reason why the last reload failed; empty if the files on disk are in use. */
+  /** The reason why the last reload failed; empty if the credentials in use match the files on disk. */
   #problem = '';
   #lookedMs: number;
 

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../address.ts';
 import { healthOf, type NodeAnswer } from './health-check.ts';
 
-/** How long nodes are probed one at a time, in order of preference. After that, all are probed concurrently. */
+/** For this long, nodes are probed one at a time, in order of preference. After that, all are probed concurrently. */
 const preferenceMs = 1_000;
 /** The timeout of a probe. It is generous, because a distant or busy node can take seconds to open a TLS connection. */
 const probeTimeoutMs = 15_000;

@@ -1,4 +1,6 @@
-/** Parses the replies of nodes. A reply may also come from another server at that address, or from a proxy that sends plain text. */
+/**
+ * Parses the replies of nodes. A reply might not be JSON, since it can come from a proxy or from another server at the node's address.
+ */
 
 import type * as z from 'zod';
 
