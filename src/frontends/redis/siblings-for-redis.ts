@@ -2,7 +2,7 @@
  * Lets Redis commands, which expect one value per key, work on keys that keep siblings (concurrent versions, as in Dynamo).
  *
  * nodes.json sets a policy for each key prefix. Under `refuse`, a read fails if the key has several siblings, and a write adds a new
- * sibling, since its client has not merged the existing values. Under `newest`, a read returns the newest sibling, and a write first reads
+ * sibling, since the writer has not merged the existing ones. Under `newest`, a read returns the newest sibling, and a write first reads
  * the siblings and then replaces them. Requests for all other keys go straight to the node.
  */
 
@@ -97,7 +97,8 @@ export class SingleValues implements ClientRequests {
     const replace = async (): Promise<WriteOutcome> => {
       const { value: _, ...read } = write;
       const held = await this.#siblings.read(read);
-      // If the read finds no quorum, write without a causal context. That adds a sibling, but it is the newest, so reads return it.
+      // If the read finds no quorum, write without a causal context. Such a write adds a sibling instead of replacing the others. Reads
+      // still return it, because it is the newest.
       return await this.#siblings.write(held.kind === 'found' ? { ...write, context: held.context } : write);
     };
     const written = (this.#queues.get(name) ?? Promise.resolve()).then(replace, replace);

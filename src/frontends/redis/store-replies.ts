@@ -72,7 +72,7 @@ export function replyOfWrite(outcome: WriteOutcome): Reply {
   return outcome.kind === 'stored' ? okReply : replyOfFailure(outcome, 'plain write');
 }
 
-/** Codes that an atomic update reports as `TRYAGAIN`, which some cluster-mode clients retry automatically. */
+/** Error codes that become `TRYAGAIN` for an atomic update. Some cluster-mode clients retry automatically after `TRYAGAIN`. */
 const mendedByRetry: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
 
 /** The error reply for a request that was rejected, or whose outcome is unknown. */

@@ -17,8 +17,8 @@ export type Subcommands<Context, Result> = Readonly<
 export interface SubcommandsBody<Context, Result> {
   (context: Context, words: Words): Result | Reply;
   /**
-   * Validates the subcommand and its arity, for `Command.checkSubcommand`. As in Redis, an invalid subcommand is rejected before it is
-   * queued, which aborts an open transaction.
+   * Validates the subcommand and its arity, for `Command.checkSubcommand`. As in Redis, an invalid subcommand inside `MULTI` is rejected
+   * instead of queued, and the transaction is aborted.
    */
   readonly check: (words: Words) => void;
 }
@@ -74,8 +74,8 @@ export function defineSubcommandsOnKey(
 }
 
 /**
- * The minimum and maximum number of arguments of each subcommand, counting the command and subcommand names. A subcommand with optional
- * arguments has no maximum, unless the last argument is the only optional one.
+ * The minimum and maximum number of arguments of each subcommand, counting the command and subcommand names. If a subcommand has optional
+ * arguments, its maximum is `Infinity`, unless only its last argument is optional.
  */
 function countsOf(call: string): ReadonlyMap<string, { readonly least: number; readonly most: number }> {
   const counts = new Map([['help', { least: 2, most: 2 }]]);

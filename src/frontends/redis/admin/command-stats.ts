@@ -6,8 +6,8 @@
 import type { Reply } from '../reply.ts';
 
 /**
- * The maximum number of distinct error codes to track, since scripts can return arbitrary codes. Errors with further codes are counted only
- * in the total.
+ * The maximum number of distinct error codes to track, since scripts can return arbitrary codes. Beyond this limit, an error with a new
+ * code counts only towards the total.
  */
 const errorKindsMax = 128;
 

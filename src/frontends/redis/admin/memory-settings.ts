@@ -2,8 +2,8 @@
  * The `maxmemory` and `maxmemory-policy` settings, which turn the whole keyspace into a cache. The size limit applies to the whole cluster,
  * not to a single server (docs/reference/configuration.md#caches).
  *
- * By default, Redis rejects writes when it is full, whereas this store can only evict keys. Setting a size without an eviction policy is
- * therefore an error, because the user might not expect to lose keys.
+ * At its memory limit, Redis rejects writes by default. This store can enforce the limit only by evicting keys. Setting a size without an
+ * eviction policy is therefore an error, because the user might not expect to lose keys.
  */
 
 import type { CacheStatus, CachesStatus } from '../../../replica/caches/caches-api.ts';
@@ -59,8 +59,8 @@ export async function setMemory(
   if (isFull !== (all !== undefined) || (isFull && bytes !== all?.bytes)) {
     const trimmer = node.caches;
     if (trimmer === undefined) throw refusal('maxmemory', 'this node does not support caches');
-    // A cache that covers all keys must be the only cache. Keep any other caches in the list, so that `set` fails with an error that names
-    // them.
+    // A cache that covers all keys must be the only cache. Keep any other caches in the list, so that `trimmer.set` fails with an error
+    // that names them.
     const next = isFull ? [{ prefix: '', bytes }, ...caches.filter(({ prefix }) => prefix !== '')] : [];
     // As in Redis, do not ask for confirmation, even if the new size would evict nearly all keys.
     await trimmer.set(next, { isConfirmed: true }).catch((error: unknown) => {

@@ -1,4 +1,4 @@
-/** `MONITOR`: streams every command that Redis clients send to this node to the monitoring connections. */
+/** `MONITOR`: sends the monitoring connections a copy of every command that this node receives from Redis clients. */
 
 import { simpleReply, type Reply } from '../reply.ts';
 import type { Users, User } from '../../access/users.ts';

@@ -22,7 +22,7 @@ export class RecentRates {
     if (this.#looks.length > windowMs / lookEveryMs) this.#looks.shift();
   }
 
-  /** The rate of each total per second; 0 if no input has arrived within the sampling window. */
+  /** The per-second rate of each total; 0 if no input has arrived within the sampling window. */
   at(nowMs: number): Totals {
     const recent = this.#looks.filter(({ atMs }) => atMs <= nowMs && atMs >= nowMs - windowMs);
     const [first, last] = [recent[0], recent.at(-1)];

@@ -1,9 +1,9 @@
 /**
  * Server commands, such as `INFO`, `CONFIG`, `TIME` and `WAIT`.
  *
- * `WAIT` and `WAITAOF` never block, because a write is acknowledged only once it is durable on W replicas, and the other replicas receive
- * it anyway. They report how many replicas had stored this connection's writes when the writes were acknowledged. One replica plays the
- * role of the Redis master, and is not included in the replica count.
+ * `WAIT` and `WAITAOF` never block. They have no need to: a write is acknowledged only once it is durable on W replicas, and it is sent to
+ * the other replicas too. Both commands report how many replicas had stored this connection's writes when the writes were acknowledged. One
+ * replica plays the role of the Redis master, and is not included in the replica count.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -144,7 +144,7 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     'waitaof numlocal numreplicas timeout',
     'generic 7.2.0 noscript @connection request_policy:all_shards response_policy:agg_min needs:user',
-    'Like WAIT, but counts the replicas that have fsynced the writes. The first is reported as the local copy, the rest as replicas.',
+    'Like WAIT, but counts the replicas that have fsynced the writes. One of them is reported as the local copy, and the rest as replicas.',
     { run: waitForSync },
   ),
 ];
@@ -208,8 +208,8 @@ function settings(session: Session, words: Words): Reply {
 }
 
 /**
- * Runs `CONFIG SET`. Slow log settings apply to this node, and are changed all or nothing. Keyspace events and the memory limit apply to
- * the whole cluster. Any other setting is accepted only with its current value.
+ * Runs `CONFIG SET`. Slow log settings apply to this node; if one is invalid, none is changed. Keyspace events and the memory limit apply
+ * to the whole cluster. Any other setting can only be set to its current value.
  */
 function configure(session: Session, words: Words): Reply | Promise<Reply> {
   const { memory: requestMemory, keyEvents } = session.server;

@@ -20,7 +20,7 @@ export function shownWordsOf(
   ];
 }
 
-/** Formats a command for users other than its sender: the name and keys are shown, and all other arguments are redacted. */
+/** Formats a command for users other than the sender. The command name and the keys are shown, and all other arguments are redacted. */
 export function publicWordsOf(
   words: readonly Buffer[],
   keys: readonly Buffer[],

@@ -2,12 +2,12 @@
  * Blocking commands, such as `BLPOP`: clients that wait until a key has data for them.
  *
  * Clients wait on the node to which they are connected, in one queue per key (`Queue`). A queue watches its key on the replicas, and reads
- * the key when its version changes. If the key has data, one atomic update serves as many clients as possible, in order of arrival. So an
- * empty key causes no writes, however many clients wait. If queues on different nodes compete for an element, consensus decides which one
- * gets it.
+ * the key whenever the key's version changes. If the key has data, one atomic update serves as many clients as possible, in order of
+ * arrival. So an empty key causes no writes, however many clients wait. If queues on different nodes compete for an element, consensus
+ * decides which one gets it.
  *
- * If a client disconnects while an element is being popped for it, the element is put back. On a timeout, the client's keys are read once
- * more, to confirm that they are empty.
+ * If a client disconnects while an element is being popped for it, the element is put back. When a client's timeout expires, its keys are
+ * read again to confirm that they are empty.
  */
 
 import { formatDot } from '../../../core/record/dot.ts';
@@ -46,7 +46,7 @@ export class Waiter implements SessionWaiter {
   cancelTimer: () => void = () => undefined;
   readonly #settle: (reply: Reply) => void;
   #isAnswered = false;
-  /** The deferred action that unblocks the client. It runs if the pop in flight finds nothing for the client. */
+  /** A deferred action that unblocks the client. It runs if the in-flight pop finds nothing for the client. */
   #last: (() => void) | undefined;
 
   constructor(session: Session, want: Want, settle: (reply: Reply) => void) {
@@ -107,7 +107,7 @@ export class Waiter implements SessionWaiter {
 interface Found {
   /** The replies that can be sent without modifying the key: errors, and the results of read-only commands. */
   readonly answers: ReadonlyMap<Waiter, Reply>;
-  /** The clients for the next update, starting with the first client for which the key has an element. */
+  /** The clients that the next update will serve. The list starts with the first client for which the key has an element. */
   readonly batch: readonly Waiter[];
 }
 
@@ -134,7 +134,7 @@ class Queue {
    * acknowledged before they arrived.
    */
   readonly #arrived = new Set<Waiter>();
-  /** Clients for which the current read is their first. Only these clients get `WRONGTYPE` if the key has the wrong type. */
+  /** The clients that are being checked for the first time in the current read. Only they get `WRONGTYPE` if the key has the wrong type. */
   readonly #entering = new Set<Waiter>();
   /** The current or most recent read, and the read that is queued after it. */
   #current = Promise.resolve();
@@ -288,7 +288,10 @@ class Queue {
   async #give(batch: readonly Waiter[]): Promise<void> {
     const server = this.#server;
     for (const waiter of batch) waiter.isBusy = true;
-    /** The clients for which any attempt of the update has popped an element. If the update's outcome is unknown, they get that error. */
+    /**
+     * The clients for which any attempt of the update has popped an element. If the update's outcome is unknown, they get an `UNKNOWN`
+     * error.
+     */
     const tried = new Set<Waiter>();
     const give: Repeated<Given> = (cell) => {
       const { expiresAtMs } = cell;
@@ -324,7 +327,10 @@ class Queue {
     else if (taken.size > 0 || batch.every(({ isAnswered }) => isAnswered)) void this.lookAnew();
   }
 
-  /** Runs an atomic update with an extended timeout, so that a popped element is never lost while its client is connected. */
+  /**
+   * Runs an atomic update. If the outcome is unknown, the node spends up to `graceMs` finding out whether the pop took effect. Without this
+   * wait, a connected client could lose an element that was popped for it.
+   */
   #change<Answer>(
     sessions: readonly Session[],
     wanted: Pick<WantedOperation<Answer>, 'work' | 'span'>,
@@ -334,7 +340,7 @@ class Queue {
   }
 
   /**
-   * Puts back the elements that were popped for disconnected clients, in reverse order. If the pop had deleted the key, its old expiry is
+   * Puts back the elements that were popped for disconnected clients, in reverse order. If the pop deleted the key, the key's old expiry is
    * restored too.
    */
   async #putBack(lost: readonly Taken[], expiresAtMs: number): Promise<void> {

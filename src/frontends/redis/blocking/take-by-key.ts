@@ -1,4 +1,4 @@
-/** Pops or reads from a command's keys in a separate operation for each key, and blocks the client if no key has data. */
+/** Pops or reads from a command's keys, using one operation per key. Blocks the client if no key has data. */
 
 import { CommandError, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
@@ -15,7 +15,7 @@ export async function takeOrWait(session: Session, keys: readonly Buffer[], want
       'ERR this key keeps siblings (concurrent versions), so elements cannot be popped from it',
     );
   }
-  // A command such as `BLMOVE` changes both its source and its destination key, so the two must support an atomic update.
+  // A command such as `BLMOVE` changes both its source and its destination, so it must be possible to update both keys atomically.
   if (keys.length > want.keys.length && !session.areTogether(keys)) throw notTogether(keys);
   // If the reply merges data from several keys, try all keys before blocking, because a blocked client is served from only one key.
   const reply = want.join !== undefined && keys.length > 1 ? await takeAtOnce(session, want) : nothingTaken;

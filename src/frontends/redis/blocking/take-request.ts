@@ -22,8 +22,8 @@ export interface Want {
    */
   readonly take: (cell: KeyCell, at: number, look: 'first' | 'later') => Taken | undefined;
   /**
-   * Throws the error that the first call of `take` would throw, without changing anything. A multi-key call checks all keys first, because
-   * it must not fail after changing some of them.
+   * Throws the error that the first call of `take` would throw, without changing anything. A multi-key command checks all keys first,
+   * because it must not fail after changing some of them.
    */
   readonly check?: (cell: KeyCell, at: number) => void;
   /** Merges the replies of several keys. If set, every key that has data contributes to the reply. */
@@ -31,11 +31,11 @@ export interface Want {
   /** The reply of a non-blocking call if no key has data; by default `nothingTaken`. */
   readonly none?: Reply;
   /**
-   * Returns an equivalence class for this client and the key at index `at`: if one client of a class finds nothing in the key, neither will
-   * the others. Undefined if the client must be checked individually.
+   * Returns a name that is equal for clients that want the same data from `keys[at]`. If one such client finds nothing, the others need not
+   * be checked. Undefined if this client must be checked individually.
    */
   readonly alike: (at: number) => string | undefined;
-  /** Whether the command only reads, so that all equivalent clients get the same reply. */
+  /** Whether the command only reads. If so, clients with the same `alike` name get the same reply. */
   readonly isReading?: boolean;
   /** How long to block. 0 means forever, and undefined means that the call does not block. */
   readonly timeoutMs: number | undefined;
@@ -44,7 +44,7 @@ export interface Want {
 /** The reply to a client whose timeout has expired. */
 export const nothingTaken: Reply = { kind: 'null-array' };
 
-/** An error that is returned even to a client that is already blocked. After any other `CommandError`, such a client keeps waiting. */
+/** An error that unblocks a blocked client. After any other `CommandError`, a client that is already blocked keeps waiting. */
 export class WaitIsOver extends CommandError {}
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Commands that take several keys and pop from the first non-empty one: `LMPOP`, `ZMPOP`, and the blocking pops and moves.
+ * Commands that pop from the first non-empty key among their arguments: `LMPOP`, `ZMPOP`, and the blocking pops and moves.
  *
  * The keys are tried in order, and only one of them changes. Commands that move an item change two keys atomically.
  */
@@ -172,8 +172,8 @@ function moveElement([, , destination = Buffer.alloc(0)]: Words, from: End, to: 
     const putBack = (source: KeyCell): void => {
       const list = source.beside(destination);
       const items = list.as('list');
-      // There is nothing to put back if source and destination are the same list. Also give up if the item is no longer at the end of the
-      // destination, for example because another client has popped it.
+      // There is nothing to put back if source and destination are the same list. Also give up if the item is no longer where it was
+      // pushed, for example because another client has popped it.
       if (list === source || items?.at(to === 'head' ? 0 : items.size - 1) !== taken[0]) return;
       takeItems(list, 1, to);
       addItems(source, taken, from);
@@ -217,8 +217,8 @@ function named({ name }: KeyCell): Reply {
 }
 
 /**
- * Parses the arguments after the keys: the end to pop from, and the count. Throws `CommandError` if they are invalid, or if there are fewer
- * keys than `numkeys`.
+ * Parses the arguments after the keys: which end to pop from, and the count. Throws `CommandError` if the arguments are invalid, or if
+ * there are fewer keys than `numkeys`.
  */
 function placeAndCountOf(words: Words, countedAt: number): readonly [place: Buffer, count: number] {
   const keys = positiveOf(words[countedAt], 'numkeys');

@@ -4,12 +4,13 @@
  * all other clients cover the whole cluster.
  *
  * A connection does not declare its mode. But a cluster-mode client first requests the topology from one node, perhaps on a short-lived
- * connection, and then routes each key by that topology. That node tells all other nodes about the client, which is identified by its host
- * and client library. A connection of this client is treated as cluster-mode in any of these cases:
+ * connection, and then routes each key by that topology. The node that was asked tells all other nodes about the client. A client is
+ * identified by its host and its client library. Once a client is known, a connection from it is treated as cluster-mode in any of these
+ * cases:
  *
  * - The connection itself has requested the topology.
  * - It has sent several keys, all of which belong to this node's share.
- * - It reports a library name, and is the client's first connection to this node to send a command whose reply depends on the mode.
+ * - It reports a library name, and no other connection of the client has been recognised as cluster-mode on this node.
  * - It reports a library name, and was opened soon after a topology request. This case covers programs with several cluster-mode clients.
  *
  * Any other connection may belong to a standalone-mode client on the same host, such as `redis-cli`, which reports no library name.
@@ -50,7 +51,7 @@ interface Question {
 }
 
 /**
- * The number of keys to sample per connection. It is unlikely that this many keys from a standalone-mode client all fall in this node's
+ * The number of keys to sample per connection. A standalone-mode client is unlikely to send this many keys that all belong to this node's
  * share of the slots.
  */
 const keysSeen = 4;
@@ -67,7 +68,7 @@ const graceMs = { usual: 500, asked: 10_000 } as const;
  * such as `SCAN`.
  */
 const connectionsAtNode: Readonly<Record<string, number>> = { Lettuce: 2 };
-/** A cluster-mode client sends the same query to all nodes within this time. */
+/** A cluster-mode client that queries all nodes is assumed to reach them all within this time. */
 const sameQuestionMs = 50;
 const channel = Buffer.from('cluster-clients');
 
@@ -112,7 +113,7 @@ export class ClusterClients {
   }
 
   /**
-   * Announces to all nodes that a client is about to receive this list of live nodes. Resolves once they have received the announcement.
+   * Announces to all nodes that a client is about to receive this list of live nodes. Resolves once the announcement has been delivered.
    */
   async tell(session: Connection, up: readonly ClusterMember[]): Promise<void> {
     const seen = this.#seenOf(session);
@@ -171,8 +172,8 @@ export class ClusterClients {
   }
 
   /**
-   * Whether the client is currently sending this query to every node, in order to merge the replies. `shareOf` can't detect this case if
-   * many clients share a host and library, send no keys, and only query subscriber counts.
+   * Whether the client is currently sending this query to every node, in order to merge the replies. This check covers a case that
+   * `shareOf` misses: many clients share a host and a library, send no keys, and only query subscriber counts.
    */
   async isAskingAll(session: Connection, question: string): Promise<boolean> {
     if (!this.knows(session)) return false;
@@ -184,7 +185,7 @@ export class ClusterClients {
     return (await this.#publish(asked)) > 0;
   }
 
-  /** Called when a connection closes. Forgets the client if it has no connection to any node after a grace period. */
+  /** Called when a connection closes. After a grace period, forgets the client if it is no longer connected to any node. */
   onClosed(session: Connection): void {
     const { clientName: client } = session;
     if (!this.#told.has(client)) return;

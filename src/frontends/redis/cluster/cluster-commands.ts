@@ -29,8 +29,8 @@ const syntax =
   'SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id';
 
 /**
- * Clients to which `CLUSTER` is refused, because they enter cluster mode automatically if it succeeds. In cluster mode, StackExchange.Redis
- * refuses multi-key commands, and RedisInsight shows each key once per node.
+ * `CLUSTER` is refused for these clients, because a successful reply would switch them to cluster mode. In cluster mode,
+ * StackExchange.Redis refuses multi-key commands, and RedisInsight shows each key once per node.
  */
 const unaskedClients = { libraries: /^SE\.Redis/, names: /^redisinsight-/ };
 
@@ -84,7 +84,7 @@ const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syn
   slaves: replicas,
 });
 
-/** Returns the topology for a cluster-mode client, after announcing to all nodes which topology the client receives. */
+/** Returns the topology for a cluster-mode client. First tells all nodes which topology this client is about to receive. */
 async function toldView(session: Session): Promise<ClusterView> {
   const up = new ClusterView(session).nodes.filter(({ isUp }) => isUp);
   await session.server.clusterClients.tell(session, up);

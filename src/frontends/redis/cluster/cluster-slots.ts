@@ -1,8 +1,8 @@
 /**
- * The hash slots of Redis Cluster, by which cluster-mode clients choose a node for a key.
+ * The hash slots of Redis Cluster. Cluster-mode clients use them to choose a node for each key.
  *
- * Here any node serves any key, so slots only spread the load. Each node has a fixed share of the slots. The share of a node that is down
- * is divided among the live nodes, which also keep their own shares.
+ * In this store, any node serves any key, so slots only spread the load. Each node has a fixed share of the slots. If a node is down, its
+ * share is divided among the live nodes. No other slots move.
  */
 
 export const slotCount = 16_384;

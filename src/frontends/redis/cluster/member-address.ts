@@ -15,7 +15,8 @@ export function reachable(
   member: ClusterMember,
   { server, address, localAddress }: ClientRoute,
 ): ClusterMember {
-  // The client runs on the container's host machine. Container names don't resolve there, but their ports are published on localhost.
+  // If the client runs on the container's host machine, it can't resolve container names. It reaches the containers through their ports on
+  // localhost.
   if (hostOf(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
   // If a node listens on all interfaces, advertise the address to which the client has connected.
   return /^(?:|0\.0\.0\.0|::)$/.test(member.host) ? { ...member, host: hostOf(localAddress) } : member;

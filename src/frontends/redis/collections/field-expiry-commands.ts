@@ -174,7 +174,7 @@ function instantFor(
 }
 
 /**
- * Converts an expiry time to a `NewExpiry`. Throws if the time can't be compared with the clocks, or if the cluster can't store field
+ * Converts an expiry time to a `NewExpiry`. Throws if too few clocks confirm that the time has passed, or if the cluster can't store field
  * expiries yet. Call it before making any change.
  */
 function newExpiryOf(cell: KeyCell, atMs: number): NewExpiry {

@@ -151,7 +151,7 @@ export const hashCommands: readonly Command[] = [
   defineCommand(
     'hscan key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     'hash readonly 2.8.0 nondeterministic_output',
-    'Returns one page of matching fields with their values. A small hash is a single page.',
+    'Returns one page of matching fields with their values. A small hash is returned whole.',
     (cell, words) => {
       cursorOf(words);
       const hash = cell.as('hash');
@@ -165,9 +165,7 @@ function fieldsOf(cell: KeyCell): Hash {
   return cell.as('hash') ?? new Hash();
 }
 
-/**
- * Like `fieldsOf`, but also prefetches the named fields. A large hash is stored in pages, and the required pages are fetched in one batch.
- */
+/** Like `fieldsOf`, but also prefetches the named fields. For a large hash, their B+tree pages are fetched in one batch. */
 export function fieldsFor(cell: KeyCell, names: readonly BinaryText[]): Hash {
   const fields = fieldsOf(cell);
   fields.prepare(names);

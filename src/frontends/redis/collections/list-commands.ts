@@ -45,13 +45,13 @@ export const listCommands: readonly Command[] = [
   defineCommand(
     'lpop key [count]',
     'list write fast 1.0.0',
-    'Removes and returns the first element, or the first count elements.',
+    'Removes and returns the first element, or the first `count` elements.',
     (cell, words) => pop(cell, words, 'head'),
   ),
   defineCommand(
     'rpop key [count]',
     'list write fast 1.0.0',
-    'Removes and returns the last element, or the last count elements.',
+    'Removes and returns the last element, or the last `count` elements.',
     (cell, words) => pop(cell, words, 'tail'),
   ),
   defineCommand('llen key', 'list readonly fast 1.0.0', 'Returns the length of a list.', (cell) =>
@@ -94,7 +94,7 @@ export const listCommands: readonly Command[] = [
   defineCommand(
     'lrem key count element',
     'list write 1.0.0',
-    'Removes up to count matching elements. A negative count searches from the tail, and 0 removes all matches.',
+    'Removes up to `count` matching elements. A negative count searches from the tail, and 0 removes all matches.',
     removeEqual,
   ),
   defineCommand(

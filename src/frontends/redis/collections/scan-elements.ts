@@ -25,7 +25,7 @@ export function cursorOf(words: Words): number {
   const isNumber = /^(?:[+-]?\d+)?$/.test(text);
   const cursor = isNumber ? BigInt(text.replace(/^[+-]/, '')) : 1n << 64n;
   if (cursor >= 1n << 64n) throw new CommandError('ERR invalid cursor');
-  // Scans only return 32-bit cursors, so treat a larger cursor as the start of a new scan.
+  // This server returns only 32-bit cursors, so treat a larger cursor as the start of a new scan.
   return cursor > 0xffff_ffffn ? 0 : Number(cursor);
 }
 

@@ -81,7 +81,7 @@ export const setCommands: readonly Command[] = [
   defineCommand(
     'sscan key cursor [MATCH pattern] [COUNT count]',
     'set readonly 2.8.0 nondeterministic_output',
-    'Returns one page of matching members. A small set of integers is a single page.',
+    'Returns one page of matching members. A small set of integers is returned whole.',
     (cell, words) => {
       cursorOf(words);
       const set = cell.as('set');
@@ -95,9 +95,7 @@ export function membersOf(cell: KeyCell): MemberSet {
   return cell.as('set') ?? new MemberSet();
 }
 
-/**
- * Like `membersOf`, but also prefetches the named members. A large set is stored in pages, and the required pages are fetched in one batch.
- */
+/** Like `membersOf`, but also prefetches the named members. For a large set, their B+tree pages are fetched in one batch. */
 function membersFor(cell: KeyCell, names: readonly BinaryText[]): MemberSet {
   const members = membersOf(cell);
   members.prepare(names);

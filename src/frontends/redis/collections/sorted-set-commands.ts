@@ -78,13 +78,13 @@ export const sortedSetCommands: readonly Command[] = [
   defineCommand(
     'zpopmin key [count]',
     'sorted-set write fast 5.0.0',
-    'Removes and returns the members with the lowest scores, with their scores.',
+    'Removes the lowest-scoring members, and returns them with their scores.',
     (cell, words) => pop(cell, words, 'min'),
   ),
   defineCommand(
     'zpopmax key [count]',
     'sorted-set write fast 5.0.0',
-    'Removes and returns the members with the highest scores, with their scores.',
+    'Removes the highest-scoring members, and returns them with their scores.',
     (cell, words) => pop(cell, words, 'max'),
   ),
   defineCommand(
@@ -96,7 +96,7 @@ export const sortedSetCommands: readonly Command[] = [
   defineCommand(
     'zscan key cursor [MATCH pattern] [COUNT count] [NOSCORES]',
     'sorted-set readonly 2.8.0 nondeterministic_output',
-    'Returns one page of matching members with their scores. A small sorted set is a single page.',
+    'Returns one page of matching members with their scores. A small sorted set is returned whole.',
     (cell, words) => {
       cursorOf(words);
       const zset = cell.as('zset');

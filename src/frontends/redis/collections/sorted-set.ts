@@ -1,4 +1,4 @@
-/** Helpers shared by all sorted set commands, which read members, remove members and build replies. */
+/** Helpers that the sorted set commands share: reading members, removing members and building replies. */
 
 import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -14,10 +14,7 @@ export function scoresOf(cell: KeyCell): SortedSet {
   return cell.as('zset') ?? new SortedSet();
 }
 
-/**
- * Like `scoresOf`, but also prefetches the named members. A large sorted set is stored in pages, and the required pages are fetched in one
- * batch.
- */
+/** Like `scoresOf`, but also prefetches the named members. For a large sorted set, their B+tree pages are fetched in one batch. */
 export function scoresFor(
   cell: KeyCell,
   names: readonly BinaryText[],

@@ -1,6 +1,6 @@
 /**
- * `ACL`: describes the users in the format of Redis. It is read-only, since users are defined in the
- * nodes file (`docs/operations/security.md#users`).
+ * `ACL`: describes the users in Redis' format. The command is read-only, since users are defined in nodes.json
+ * (`docs/operations/security.md#users`).
  */
 
 import { randomBytes } from 'node:crypto';
@@ -17,7 +17,7 @@ import { bySubcommand } from '../subcommands.ts';
 
 const syntax = 'WHOAMI | LIST | USERS | GETUSER username | CAT [category] | GENPASS [bits]';
 const passwordBits = { usual: 256, max: 4_096 } as const;
-/** The default user with all permissions, which is shown if no users are configured. */
+/** The default user, with all permissions. It is shown if no users are configured. */
 const everything: UserEntry = { name: defaultUser, read: [], write: [''], isMonitor: true, isAdmin: true };
 
 /** Defines the `ACL` command. `commands` returns the full command table. */
@@ -70,8 +70,8 @@ function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
     prefixes.map((prefix) => `${sign}${prefix.replaceAll(/[\\*?[\]]/g, String.raw`\$&`)}*`);
   return {
     flags: ['on', ...(user.isForStrangers ? ['nopass'] : [])],
-    // Redis lists the SHA-256 hash of each password. Here only tokens are hashed with SHA-256. Passwords use a slower hash, so they are not
-    // listed.
+    // Redis lists the SHA-256 hash of each password. This server uses SHA-256 only for access tokens. Passwords use a slower hash, so they
+    // are not listed.
     passwords: token === undefined ? [] : [Buffer.from(token.slice(8), 'base64').toString('hex')],
     commands: ['+@all', ...exceptionsOf(user, all)].join(' '),
     keys: [...rules('~', isAdmin ? [''] : write), ...rules('%R~', isAdmin ? [] : read)].join(' '),
@@ -80,8 +80,8 @@ function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
 }
 
 /**
- * Returns the ACL rules for the commands that a user may not run on any key, such as `-name`. If a subcommand's permission differs from its
- * command's, it gets its own rule, `+name|sub` or `-name|sub`.
+ * Returns a `-name` ACL rule for each command that the user may not run, whatever the key. A subcommand whose permission differs from its
+ * command's gets a separate rule, `+name|sub` or `-name|sub`.
  */
 function exceptionsOf(user: User, commands: readonly Command[]): readonly string[] {
   return commands.flatMap(({ name, permissions, keys }) => {

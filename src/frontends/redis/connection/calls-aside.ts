@@ -38,8 +38,8 @@ export class CallsAside implements Requester {
   #onEnd = (): void => {};
 
   /**
-   * All replies stay in memory until the last one arrives, so their total size is limited. If `whole` is omitted, no further call starts
-   * once the limit is exceeded.
+   * All replies stay in memory until the last one arrives, so their total size is limited. If `whole` is omitted, exceeding the limit
+   * prevents further calls from starting.
    */
   constructor(session: Session, whole?: WholeRequest) {
     this.session = session;

@@ -68,7 +68,7 @@ export const clientCommands: readonly Command[] = [
 
 function client(session: Session, words: Words): Reply | Promise<Reply> {
   const name = optionOf(words[1]);
-  // `CLIENT LIST` prints the subcommand in its `cmd` field, so skip names with characters that could break the line format.
+  // `CLIENT LIST` prints the subcommand in its `cmd` field. Do not record a name whose characters could break that line's format.
   if (/^[a-z-]+$/.test(name)) session.lastCommand = `client|${name}`;
   return subcommands(session, words);
 }
@@ -141,8 +141,8 @@ async function count(session: Session, words: Words): Promise<Reply> {
 }
 
 /**
- * Called if `KILL` closed no connection. Throws if the given address or user is unknown. The user is not validated earlier, because a
- * deleted user may still have connections to close.
+ * Called when `KILL` found no connection to close. Throws if the given address or user is unknown. The user is not validated earlier,
+ * because a deleted user may still have connections to close.
  */
 function throwForNone({ access }: ServerView, words: Words): void {
   if (words.length === 3) throw new CommandError('ERR No such client');
