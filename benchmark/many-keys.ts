@@ -167,12 +167,14 @@ class Rows {
   async idle(): Promise<string> {
     const count = Math.ceil(keys / 1_000);
     const fields = times(20, (number) => [`field${number}`, 'x'.repeat(550)]).flat();
-    for (let from = 0; from < count;) {
-      const commands = times(Math.min(20, count - from), (at) => ['HSET', `user:${from + at}`, ...fields]);
-      if ((await this.#node.send(commands)) === 0) from += commands.length;
-    }
+    await this.#cost('writes of hashes', async () => {
+      for (let from = 0; from < count;) {
+        const commands = times(Math.min(20, count - from), (at) => ['HSET', `user:${from + at}`, ...fields]);
+        if ((await this.#node.send(commands)) === 0) from += commands.length;
+      }
+    });
     // The sweep reads each collection once, within ten seconds after it has changed.
-    await sleep(15_000);
+    await this.#cost('sweep of hashes', () => sleep(15_000));
     const { reads, cpuMs, ms } = await this.#cost('idle', () => sleep(21_000));
     return `${count} hashes of 11 KB: ${reads} reads in ${round(ms / 1_000, 0)} s, ${round((100 * cpuMs) / ms, 1)} % of a core`;
   }
