@@ -3,7 +3,7 @@
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';
 
 export interface CacheStatus extends CacheLimit {
-  /** The bytes of keys and values, without replication; undefined until all nodes have reported. */
+  /** The total size of the cache's keys and values, counting one replica of each; undefined until all nodes have reported. */
   readonly usedBytes: number | undefined;
   /** The eviction cutoff, in wall-clock milliseconds: keys last used before this time are evicted. 0 if there is no cutoff yet. */
   readonly cutMs: number;

@@ -31,7 +31,7 @@ export async function lossBy(
     const usedBytes = own === 0 ? 0 : (await caches.estimate(prefix)) * (owners.length / own);
     if (bytes * leastShare >= usedBytes) continue;
     const keys = prefix === '' ? 'all keys' : `the keys under ${JSON.stringify(prefix)}`;
-    return `${keys} take about ${roundedSize(usedBytes)}, and nearly all would be evicted at a size of ${roundedSize(bytes)}`;
+    return `${keys} take about ${roundedSize(usedBytes)}, and nearly all would be evicted with a size limit of ${roundedSize(bytes)}`;
   }
   return undefined;
 }
@@ -63,7 +63,7 @@ export class ConfirmedCaches implements CachesApi {
     if (loss !== undefined) {
       this.#refused = asked;
       throw badRequest(
-        `${loss}. Sizes have units, such as 2GB. To confirm, repeat the request within a minute`,
+        `${loss}. Check that the limit has a unit, as in 2GB. To confirm the limit, repeat the request within a minute`,
       );
     }
     await this.#kept.set(limits);

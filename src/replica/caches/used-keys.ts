@@ -2,11 +2,12 @@
  * Approximates LRU eviction. When a client reads an old value in a cache, the value is renewed (rewritten with a new timestamp), so that
  * keys in use are not evicted.
  *
- * A value is old if it is in the older half of its cache. So a value is renewed at most twice per complete turnover of the cache, and the
- * cache keeps nearly the same keys as with exact LRU.
+ * A value is old if it is in the older half of its cache. So a value is renewed at most twice while the cache's contents turn over once.
+ * The cache keeps nearly the same keys as with exact LRU.
  *
- * A renewal must lose to every client write, even a write that so far exists only as a hint. A last-write-wins write can't guarantee that,
- * since it needs a later timestamp than the value. So a renewal goes through consensus, which preserves the value's original write time.
+ * A renewal must lose to every client write, even a write that so far exists only as a hint. A last-write-wins renewal can't guarantee
+ * that, since its new timestamp could be later than that of the client's write. So a renewal goes through consensus, which preserves the
+ * value's original write time.
  */
 
 import type { Dot } from '../../core/record/dot.ts';
@@ -57,8 +58,8 @@ export class UsedKeys implements UsedKeysListener {
   /** Renews a value. If the renewal fails, it is retried at the value's next use. */
   async #renew(key: Uint8Array, dot: Dot): Promise<void> {
     const { node, observer } = this.#options;
-    // A key group stores several keys in one record. Rewriting that record would not advance the key's own version id, so such a key is
-    // written explicitly.
+    // A key group stores several keys in one record. Rewriting that record would not advance the key's own version id. So a key in a group
+    // is renewed by setting it to its current value.
     const isInGroup = node.groupOf(key) !== undefined;
     const outcome = await node.change({
       key,

@@ -7,8 +7,8 @@
  * concurrently.
  *
  * Path `change` is the fast path, where one RPC is both prepare and accept. This node is a replica and has promised the ballots to itself
- * (F2). Another replica accepts only if it has no other outstanding promise, and its version is no newer than the version from which the
- * proposal was derived (F3). The two replicas then form a prepare quorum. This node stores its own copy only after another replica has
+ * (F2). Another replica accepts on two conditions (F3): it has no other outstanding promise, and its version is no newer than the one on
+ * which the proposal is based. The two replicas then form a prepare quorum. This node stores its own copy only after another replica has
  * accepted (F4). Otherwise a version that only this node holds could win over later versions that were not derived from it.
  */
 
@@ -131,7 +131,8 @@ export class AcceptBatch {
 
   /**
    * Tallies one replica's reply. The reply is ignored if the placement has changed or the request timeout has passed. The time limit is
-   * needed for safety: a replica that lost its disk assumes that its forgotten promises are no longer used after that time.
+   * needed for safety: a replica that has lost its disk assumes that, after one request timeout, no proposer still relies on its lost
+   * promises.
    */
   #onResult(owner: NodeId, result: CallResult): void {
     const { nodeContext, holders, changes, path } = this.#options;
@@ -222,7 +223,7 @@ export class AcceptBatch {
     const { changes, nodeContext } = this.#options;
     const change = changes[at];
     if (change === undefined) return;
-    // A transaction's write intents are not sent to other regions, since those regions can't tell whether it commits.
+    // A transaction's write intents are not sent to other regions, since those regions can't tell whether the transaction commits.
     if (!change.record.isIntent) nodeContext.regionSending?.send(change.record, change.pages);
     change.onResult('chosen');
   }

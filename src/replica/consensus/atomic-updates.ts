@@ -1,7 +1,7 @@
 /**
  * The proposer's entry point: atomic updates by per-key consensus (docs/internals/consensus.md). There is no leader, so any node can
- * coordinate an update. An update passes admission control, waits in the queue of each of its records (key-queues.ts), and is applied by a
- * Paxos round (round.ts).
+ * coordinate an update. An update passes admission control, waits in the queue of each record that it uses (key-queues.ts), and is applied
+ * by a Paxos round (round.ts).
  *
  * Keys that never get an atomic update have no consensus overhead. After a key's first atomic update, its replicas refuse plain
  * (last-write-wins) writes with `AGREED` (rule A3). Those writes then go through this class too (rule W6), until the key is deleted and its
@@ -126,8 +126,8 @@ export class AtomicUpdates implements Agreement {
     const { config, clock, observer, nodeClock } = this.#nodeContext;
     const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
     const beganAtMs = clock.monotonicNow();
-    // An earlier attempt may be a plain write that is still stored as a hint. The ballot must be higher, so that the hint can't overwrite
-    // the retry later.
+    // An earlier attempt may be a plain write that is still stored as a hint. The retry's ballot must be higher than that write's
+    // timestamp, so that the hint can't overwrite the retry later.
     for (const attempt of request.retryOf ?? []) nodeClock.observe(attempt);
     let problem = this.#problemWith(request.key);
     for (const key of request.keys ?? []) problem ??= this.#problemWith(key);

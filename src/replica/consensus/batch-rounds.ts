@@ -35,13 +35,14 @@ export async function runRounds(batch: Batch<PendingUpdate>, options: RoundOptio
     else for (const change of batch.pending) change.needsPrepare = true;
     if (end === 'failed' || batch.isFree) break;
     if (end === 'unfinished') {
-      // The update function is slow, so lock other nodes out of its records. The first `take` acquires the leases, and the second extends
-      // them.
+      // The update function is slow, so lock other nodes out of the batch's records. The first `take` acquires the leases. The second
+      // extends them, since an extended lease lasts longer than a new one.
       for (const key of records) options.leases.note(key);
       await options.leases.take(records, (leases ??= new Map()), onKept);
       await options.leases.take(records, leases, onKept);
     } else if (end === 'done') {
-      // While the lease lasts, run further rounds for newly queued updates. They can use the fast path.
+      // While the lease lasts, run further rounds for newly queued updates. These rounds can use the fast path, which has no separate
+      // prepare phase.
       const hasLease = untilMs > 0 && clock.monotonicNow() < untilMs;
       if (!hasLease || batch.pending.length > 0 || !batch.addQueued()) break;
     }

@@ -1,11 +1,11 @@
 /**
- * Per-key queues of the updates that this node coordinates. An update waits in the queue of each of its records. The queues are only an
- * optimisation: they keep this node's Paxos rounds from preempting each other. Safety comes from Paxos alone.
+ * Per-key queues of the updates that this node coordinates. An update waits in the queue of each record (key or key group) that it uses.
+ * The queues are only an optimisation: they keep this node's Paxos rounds from preempting each other. Safety comes from Paxos alone.
  *
  * - At the end of an event loop iteration, an update starts if it is at the head of all its queues and none of them is locked. Updates that
  *   have a record in common form a `Batch` and share a round.
- * - A record whose replicas are down must not block other records. So a batch of several records unlocks its queues after a short time, and
- *   an update that is waiting for a slow batch in one queue can be overtaken in its other queues.
+ * - A record whose replicas are down must not block other records. So a batch of several records unlocks its queues after a short time.
+ *   Also, while a slow batch holds up an update in one queue, later updates can overtake that update in its other queues.
  */
 
 import { RenewedMap } from '../../core/renewed-map.ts';
@@ -121,8 +121,8 @@ export class KeyQueues<Change extends QueuedUpdate> {
   }
 
   /**
-   * Handles a queue in which no update could start. An empty queue is deleted. Any other queue is checked again after `keyLeaseMsMax`, when
-   * the batch that blocks it may be considered slow.
+   * Handles a queue in which no update could start. An empty queue is deleted. Any other queue is checked again after `keyLeaseMsMax`. By
+   * then the blocking batch may count as slow, which lets later updates overtake the blocked update.
    */
   #leaveFree(queue: Queue<Change>): void {
     if (queue.waiting.length === 0) return this.#lookAt(queue);

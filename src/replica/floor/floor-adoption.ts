@@ -4,8 +4,8 @@
  *
  * A node that may have lost acknowledged writes in a partition is not authoritative for it. Such a node still accepts versions older than
  * the floor, so that it can be repaired. Before it becomes authoritative again, it drops its "strays": versions older than the floor that
- * an authoritative replica does not have. A stray belongs to a key that was deleted, and whose tombstone was purged, while this node's disk
- * was offline. Versions newer than the floor are left to anti-entropy.
+ * an authoritative replica does not have. A stray arises if a key is deleted and its tombstone is purged while this node's disk is offline.
+ * Versions newer than the floor are left to anti-entropy.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';

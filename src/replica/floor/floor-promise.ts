@@ -67,8 +67,8 @@ export class ClosedTimestamp {
     this.#nodeClock = options.nodeClock;
     this.#writesUnderWay = options.writesUnderWay;
     const { timing } = options.config;
-    // Imported values are given timestamps in the past, and the lag must cover them. Otherwise the replicas would refuse those values, and
-    // only the coordinator would store them.
+    // Values imported from another cluster or a file get timestamps in the past. The lag must be at least the age of those timestamps.
+    // Otherwise the replicas would refuse the values, and only the coordinator would store them.
     this.#lagMs = Math.max(timing.floorLagMs, formerMsMax(timing));
     const formerMs = options.identity.clockBoundAtStartMs - this.#lagMs;
     this.#closedMs = Math.max(0, formerMs, options.store.status().floorMaxMs);
@@ -83,8 +83,8 @@ export class ClosedTimestamp {
    * can't be saved.
    */
   async extend(): Promise<number> {
-    // Do nothing until this node's clock has been compared with those of a majority. If it were fast, a future timestamp would be
-    // persisted, and the node could not write until real time caught up.
+    // Do nothing until this node has checked its clock against a majority of the nodes. If the clock were ahead, a future timestamp would
+    // be persisted, and the node could not write until real time caught up.
     if (!this.#nodeClock.hasHeardMajority) return 0;
     await this.#nodeClock.reserve();
     this.#nodeClock.mint();
@@ -102,7 +102,7 @@ export class ClosedTimestamp {
     throw new StoreError(
       'STALE_VERSION',
       `a new write with timestamp ${wallMs} is too old: this node accepts only timestamps above ` +
-        `${this.#closedMs}. Check the clocks (NTP) of both machines, or raise timing.floorLagMs.`,
+        `${this.#closedMs}. Check the clocks (NTP) of this node and the write's coordinator, or raise timing.floorLagMs.`,
     );
   }
 }

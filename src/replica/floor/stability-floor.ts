@@ -7,10 +7,11 @@
  * 1. It asks every member for the timestamp of its oldest hint, and for its closed timestamp (floor-promise.ts). A member coordinates no
  *    new writes at or below its closed timestamp.
  * 2. It compares the replicas' data up to the earliest of those timestamps.
- * 3. If the data is identical, and every replica is known to have lost no acknowledged write, it sends the new floor to all members.
+ * 3. If the data is identical, and every replica is known to have lost no acknowledged write, the leader sends the new floor to all
+ *    members.
  *
- * Each region has its own leaders. A leader includes the nodes of other regions in the first two steps, because they can also deliver older
- * versions, and their replicas must match too.
+ * Each region has its own leaders. Steps 1 and 2 also cover the nodes of other regions. Those nodes can deliver older versions too, and
+ * their data must also match.
  *
  * A replica that misses the new floor learns it at its next anti-entropy comparison. The node's status shows why a floor is blocked.
  */
@@ -148,7 +149,7 @@ export class StabilityFloor {
     return Math.min(floorMs, 2 * peerDownAfterMs);
   }
 
-  /** If a node or region is unreachable, returns a message that names it as the reason why the floors are blocked. */
+  /** If a node or region is unreachable, returns a status message saying that it blocks the floors. */
   #absence(): string | undefined {
     const { nodeContext, beyond } = this.#options;
     const { config, isUp } = nodeContext;

@@ -116,7 +116,8 @@ export class GroupWrites {
 }
 
 /**
- * Estimates the bytes that a write adds to an update. It includes a full page, because each write may change a different page of the group.
+ * Estimates the bytes that a write adds to an update. A large group is stored in B+tree pages, and each write may change a different page.
+ * So the estimate includes one full page.
  */
 function bytesOf({ value, keyLength }: WriteRequest): number {
   return value.length + keyLength + pageLimits.pageBytesMax;
@@ -156,8 +157,8 @@ function dotBefore({ wallMs, counter, actor }: Dot): Dot {
 }
 
 /**
- * Returns the id of the version that supersedes an imported write, or undefined if the write should be applied. An imported write must have
- * no effect if the key was written or deleted after the importing client read it.
+ * For a write that imports data, returns the id of the version that supersedes it. Returns undefined if the write should be applied. An
+ * import must have no effect if the key was written or deleted after the importing client read it.
  */
 function newerThan(write: WriteRequest, heldOf: HeldKeys): Dot | undefined {
   const { options } = write;
