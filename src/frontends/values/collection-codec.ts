@@ -128,6 +128,6 @@ export function decodeCollection(
     ? Hash.readExpiring(reader, count)
     : collectionKinds[kind].read(reader, count);
   if (collection === undefined || (count === 0 && kind !== 'stream')) return undefined;
-  // The size check rejects duplicate fields or members, which would make the size less than `count`.
+  // Duplicate fields or members are invalid. They are detected here because they make the size less than `count`.
   return reader.isAtEnd && collection.size === count ? collection : undefined;
 }

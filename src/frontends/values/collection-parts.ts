@@ -52,8 +52,8 @@ export function withPart(collection: Collection, part: Collection): Collection {
 }
 
 /**
- * The expiry to set on the stored record after `part` is appended. If all fields of a hash expire, its record must expire with the last
- * field, so each part of such a hash carries that time.
+ * The expiry to set on the stored record after `part` is appended. If every field of a hash has an expiry, the record must expire when the
+ * last field does. Each part of such a hash therefore carries the latest field expiry.
  */
 export function expiryWithPart(expiresAtMs: number, part: Collection): number {
   const endMs = part.kind === 'hash' ? part.end?.recordMs : undefined;

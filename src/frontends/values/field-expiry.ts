@@ -14,7 +14,7 @@ import {
 } from './collection-codec.ts';
 import { Hash } from './collections/hash.ts';
 
-/** Throws `NOT_SUPPORTED` while some node may still run an older release, which would drop field expiries. */
+/** Throws `NOT_SUPPORTED` as long as any node may be running an older release. Such a node would drop field expiries. */
 export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesFieldExpiries'>): void {
   if (storesFieldExpiries) return;
   throw new StoreError(
@@ -30,8 +30,8 @@ export function expiringHashOf(stored: StoredValue): Hash | undefined {
 }
 
 /**
- * Prepares a value for writing. If it is a hash whose fields all expire, the record must expire no later than the last field. If the value
- * is only part of a hash, pass the whole hash's last field expiry as `lastMs`.
+ * Prepares a value for writing. If the value is a hash in which every field has an expiry, sets the stored record to expire no later than
+ * the last field does. If the value is only part of a hash, pass the latest field expiry of the whole hash as `lastMs`.
  */
 export function endingWithFields(
   key: StoredValue & { readonly expiresAtMs: number },

@@ -1,5 +1,5 @@
 /**
- * Encodes keys, which are arbitrary bytes, in JSON.
+ * Represents the store's keys in JSON. A key can contain arbitrary bytes.
  *
  * A key that is valid UTF-8 goes in the field `key`, and any other key in `key_base64`. A key that is used as a property name is written
  * unchanged, unless it is not UTF-8 or begins with `base64:`. Such a key is written as `base64:…`, so that no two keys share a name.

@@ -1,8 +1,8 @@
 /**
  * Collections as JSON, for HTTP reads.
  *
- * Fields, members, items and names are shown as text if they are valid UTF-8. Other bytes, and text that itself begins with
- * `base64:`, are shown as `base64:…`, so that no two names look the same.
+ * A byte string, such as a field or member, is shown as text if it is valid UTF-8. Otherwise it is shown as `base64:…`. Text that begins
+ * with `base64:` is base64-encoded too, so that no two byte strings look the same.
  */
 
 import { keyNameOf } from './json-key.ts';

@@ -33,7 +33,8 @@ export interface StoredTrees {
 }
 
 /**
- * Whether the value is an empty collection, whose key must be deleted. Always false for strings and streams, which may exist while empty.
+ * Whether the value is an empty collection, in which case its key must be deleted. Always false for strings and streams, which may exist
+ * while empty.
  */
 export function isEmptyValue(value: KeyValue): boolean {
   return value.kind !== 'string' && value.kind !== 'stream' && value.size === 0;
@@ -58,7 +59,7 @@ export function decodeValue(stored: StoredValue): KeyValue {
  */
 export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValue | LaterTrees {
   if (value.kind === 'string') return encodeValue(value);
-  // `treesFromBytes` is Infinity while some nodes may run an older release. Those nodes would mistake a stream for a string.
+  // `treesFromBytes` is Infinity as long as any node may be running an older release. Such a node would mistake a stream for a string.
   if (value.kind === 'stream' && treesFromBytes === Infinity) throw tooEarly();
   // Each element takes at least one byte, so skip encoding if the element count alone exceeds `treesFromBytes`.
   if (!value.isLong && value.size <= treesFromBytes) {
@@ -69,9 +70,11 @@ export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValu
 }
 
 /**
- * A collection's B+trees, built lazily because building them may need pages that are not loaded yet. The object also serves as the
- * `put-trees` write that stores them. It is a class because V8 would allocate an object literal with a getter in the old generation, which
- * would keep the request's data alive until a full garbage collection.
+ * A collection's B+trees. They are built lazily, because building them may need pages that are not loaded yet. This object also serves as
+ * the `put-trees` write that stores the trees.
+ *
+ * A class is used because V8 would allocate an object literal with a getter in the old generation. The request's data would then stay alive
+ * until a full garbage collection.
  */
 class LaterTrees implements StoredTrees {
   readonly kind = 'put-trees';

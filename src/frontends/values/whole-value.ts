@@ -18,8 +18,8 @@ import { longValueOf } from './key-value.ts';
 const { clientOutputBytesMax: bytesMax } = clientLimits;
 
 /**
- * Returns the value of a version, serialised as a single buffer. Throws `VALUE_TOO_LARGE` if the value exceeds the client output limit, and
- * `QUORUM_NOT_MET` if a page of a large collection cannot be fetched.
+ * Returns a stored version's whole value, serialised as a single buffer. Throws `VALUE_TOO_LARGE` if the value exceeds the client output
+ * limit, and `QUORUM_NOT_MET` if a page of a large collection cannot be fetched.
  */
 async function wholeValueOf(
   { version: { value, contentType } }: { readonly version: Pick<Version, 'value' | 'contentType'> },
@@ -44,8 +44,8 @@ export type ShownRead =
   | (Extract<ReadOutcome, { readonly kind: 'found' }> & { readonly version: Pick<ReadValue, 'json'> });
 
 /**
- * Completes a read result: loads a large collection in full, in the format that `accept` requests. The JSON format omits hash fields that
- * have expired by `nowMs`. Throws like `wholeValueOf`.
+ * If a read found a large collection, loads it in full, in the format that the `Accept` header requests. The JSON format omits hash fields
+ * that have expired by `nowMs`. Throws like `wholeValueOf`.
  */
 export async function withWholeValue(
   node: Pick<NodeApi, 'pagesOf'>,
@@ -71,8 +71,8 @@ export async function withWholeValue(
 }
 
 /**
- * Builds a large collection's JSON a few thousand elements at a time. Yields to the event loop between batches, because the whole
- * collection can take seconds.
+ * Builds a large collection's JSON a few thousand elements at a time. Yields to the event loop between batches, because converting the
+ * whole collection can take seconds.
  */
 async function jsonInParts(pages: TreePages, contentType: string, nowMs: number): Promise<Uint8Array> {
   const texts: string[] = [];

@@ -1,10 +1,10 @@
 /**
  * Makes this node act as a Redis Sentinel. The cluster picks one healthy node to present as the master (the "named node", see
- * `replica/naming`). This class tells clients which node that is, and announces a failover when it changes.
+ * `replica/naming`). This class tells clients which node that is, and announces a failover when another node is picked.
  *
- * Events go only to this node's subscribers, with node addresses translated so that each subscriber can reach them. Many clients do not
- * subscribe, and look up the master again only after a disconnect. So a node that can't serve requests closes its client connections, as
- * Sentinel does with a former master.
+ * Events go only to this node's subscribers. Each subscriber is given node addresses that it can reach. Many clients do not subscribe, and
+ * look up the master again only after a disconnect. A node that can't serve requests therefore closes its client connections, as Sentinel
+ * does with a former master.
  */
 
 import { matchesGlob } from '../../../core/glob.ts';
@@ -27,9 +27,13 @@ interface Server {
   readonly sessions: ReadonlySet<Client>;
 }
 
-/** The maximum number of master names remembered for failover events. It is limited because unauthenticated clients can send any name. */
+/**
+ * The maximum number of master names remembered for failover events. A limit is needed because unauthenticated clients can send any name.
+ */
 const askedNamesMax = 32;
-/** The names that may appear in events. A name that contains a space could forge an event's addresses. */
+/**
+ * Matches the master names that are safe to include in events. A client could use a name with spaces to forge the addresses in an event.
+ */
 const safeName = /^[!-~]{1,128}$/;
 
 export class Sentinel {
@@ -80,7 +84,7 @@ export class Sentinel {
       const from = addressOf(last.member, client);
       const to = next && addressOf(next, client);
       for (const name of names) {
-        // node-redis listens to `+sdown` and `-sdown`, not to `+switch-master`.
+        // `+sdown` and `-sdown` are sent for node-redis, which does not listen to `+switch-master`.
         if (last.isNamed) send(client, '+sdown', `master ${name} ${from}`);
         else send(client, '-sdown', `master ${name} ${to}`);
         if (to !== undefined && to !== from) send(client, '+switch-master', `${name} ${from} ${to}`);

@@ -18,7 +18,7 @@ import { integerIn } from '../../values/whole-number.ts';
 
 /** The batch size for reading pending entries. */
 const lookedAtOnce = 1_024;
-/** `XAUTOCLAIM` examines this many entries for each entry that it may claim, as in Redis. */
+/** As in Redis, `XAUTOCLAIM` examines at most `COUNT * looksPerClaim` pending entries. */
 const looksPerClaim = 10;
 const claimedByDefault = 100;
 
@@ -43,7 +43,7 @@ export const claimCommands: readonly Command[] = [
   defineCommand(
     'xpending key group [[IDLE min-idle-time] start end count [consumer]]',
     'stream readonly 5.0.0 nondeterministic_output',
-    'Summarizes the pending entries of a consumer group. With a range, lists each entry with its consumer, idle time and delivery count.',
+    'Summarises the pending entries of a consumer group. With a range, lists each entry with its consumer, idle time and delivery count.',
     tellPending,
   ),
   defineCommand(

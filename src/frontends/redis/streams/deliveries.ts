@@ -67,8 +67,8 @@ export function deliverNew(
 }
 
 /**
- * Undoes a delivery to a consumer that disconnected before it received the entries. If other consumers have read further in the meantime,
- * the entries stay pending.
+ * Undoes a delivery to a consumer that disconnected before it received the entries. If the group has delivered later entries in the
+ * meantime, nothing is undone and the entries stay pending.
  */
 export function takeBack(
   { cell, stream, group }: GroupOnKey,

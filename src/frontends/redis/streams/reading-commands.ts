@@ -84,7 +84,7 @@ function readForGroup(words: Words): Want {
     const on = look === 'first' ? orEndWait(() => groupOn(cell, group)) : groupAfterWait(cell, group);
     const after = afterOf(ids[at]);
     if (after === greatestId && !hasNews(on.stream, on.group)) return undefined;
-    // Delivering is expensive, and a dry run only needs to know whether there are entries.
+    // A dry run only needs to know whether there are entries, so it skips the expensive delivery.
     return cell.operation.isTrial === true ? { reply: okReply } : deliver(cell, { ...on, after }, asked);
   };
   const check: Want['check'] = (cell, at) => {

@@ -30,7 +30,7 @@ export interface GroupReading extends Reading {
   readonly isPending: boolean;
 }
 
-/** The keys follow `STREAMS`, and are followed by the same number of ids. */
+/** Locates the keys in the arguments. After `STREAMS` come the keys, and then one id per key. */
 export const streamKeys: CommandKeys = {
   first: 0,
   last: 0,

@@ -1,6 +1,9 @@
 /**
- * How a deletion treats entries that consumer groups still refer to (Redis 8.2). `KEEPREF` leaves them pending, `DELREF` removes them from
- * all groups, and `ACKED` deletes only entries that every group has read and acknowledged.
+ * How a deletion treats entries that consumer groups still refer to (Redis 8.2):
+ *
+ * - `KEEPREF` leaves the deleted entries in the groups' pending lists.
+ * - `DELREF` removes them from all pending lists.
+ * - `ACKED` deletes only entries that every group has read and acknowledged.
  */
 
 import type { StreamId } from '../../values/streams/stream-id.ts';

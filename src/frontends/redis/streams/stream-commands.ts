@@ -168,8 +168,8 @@ function deletionOf(
 }
 
 /**
- * Deletes an entry. Returns 1 if it was deleted, -1 if it does not exist, and 2 if `ACKED` retains it because a consumer group has not
- * acknowledged it.
+ * Deletes an entry. Returns 1 if it was deleted, and -1 if it does not exist. With `ACKED`, keeps the entry and returns 2 if a consumer
+ * group has not acknowledged it.
  */
 function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, references: ReferencePolicy): number {
   if (references === 'acked' && unreferenced(stream, [id]).length === 0) return 2;

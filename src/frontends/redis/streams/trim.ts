@@ -2,7 +2,7 @@
  * Trimming for `XADD` and `XTRIM`: to a maximum length, or to a minimum id.
  *
  * An approximate trim (`~`) removes only whole batches of entries, so most calls do not rewrite the stream's oldest pages. Redis likewise
- * removes only whole radix tree nodes (up to 100 entries or 4 KiB), so both retain about the same entries for lagging readers.
+ * removes only whole radix tree nodes (up to 100 entries or 4 KiB), so a lagging reader finds about the same entries here as in Redis.
  */
 
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
@@ -22,7 +22,7 @@ export interface Trim {
   readonly references: ReferencePolicy;
 }
 
-/** The batch size of an approximate trim: `entries` entries, or the entries in `pages` B+tree pages of 1 KiB, whichever is fewer. */
+/** The batch size of an approximate trim: 100 entries, or as many as fill 8 B+tree pages of 1 KiB, whichever is fewer. */
 const together = { entries: 100, pages: 8 } as const;
 const limitByDefault = 10_000;
 
@@ -89,7 +89,7 @@ export function trimStream(stream: Stream, { keeps, isExact, limit, references }
     return trimAcknowledged(stream, { count: allowed, among: 'from' in keeps ? excess : size });
   const onPages = Math.floor((together.pages * size) / (stream.pages + 1));
   const unit = isExact || allowed === size ? 1 : Math.max(1, Math.min(onPages, together.entries));
-  // Batches of 100 entries are counted from the first entry ever added to the stream.
+  // Batches of 100 entries are aligned to the first entry ever added, not to the oldest remaining entry.
   const gone = unit === together.entries ? stream.marks.entriesAdded - size : 0;
   const count = Math.max(0, allowed - ((gone + allowed) % unit));
   if (count === 0) return 0;

@@ -41,7 +41,7 @@ export const countingCommands: readonly Command[] = [
   ),
 ];
 
-/** The union of the HyperLogLogs at the command's keys, which is the maximum of each register. */
+/** The union of the HyperLogLogs at the command's keys. Each register of the union is the maximum of that register across all keys. */
 function joined(cell: KeyCell, words: Words): Registers {
   const all = words.slice(1).map((key) => registersIn(cell.beside(key).as('string')?.bytes));
   return all.reduce((sum, registers) => sum.map((run, index) => Math.max(run, registers[index] ?? 0)));

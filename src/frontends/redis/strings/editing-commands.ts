@@ -43,7 +43,7 @@ export const editingCommands: readonly Command[] = [
   defineCommand(
     'setrange key offset value',
     'string write 2.2.0 denyoom',
-    'Overwrites a part of a value, and pads a shorter value with zero bytes. Returns the new length.',
+    'Overwrites part of a value. Pads with zero bytes if the offset is past the end. Returns the new length.',
     (cell, words) => {
       const [offset, bytes = none] = [integerOf(words[2]), words[3]];
       if (offset < 0) throw new CommandError('ERR offset is out of range');

@@ -1,7 +1,9 @@
 /**
- * HyperLogLog, which estimates the number of distinct elements. It uses the byte format of Redis, so that `DUMP`, `RESTORE` and `GET` are
- * compatible. Each element is hashed; 14 bits choose one of 16,384 registers, which holds the longest run of zeros seen in the remaining
- * bits. https://github.com/redis/redis/blob/7.0/src/hyperloglog.c
+ * HyperLogLog, which estimates the number of distinct elements. It uses Redis' byte format, so that `DUMP`, `RESTORE` and `GET` are
+ * compatible.
+ *
+ * Each element is hashed, and 14 bits of the hash choose one of 16,384 registers. That register records the longest run of trailing zeros
+ * seen in the remaining bits. See https://github.com/redis/redis/blob/7.0/src/hyperloglog.c
  */
 
 import { CommandError } from '../reply.ts';
@@ -12,15 +14,15 @@ const runMax = 64 - 14 + 1;
 const headerBytes = 16;
 const denseBytes = headerBytes + (registerCount * 6) / 8;
 /**
- * The maximum size of the sparse encoding, like `hll-sparse-max-bytes` in Redis. Larger values use the dense encoding, with 6 bits per
- * register.
+ * The maximum size of the sparse encoding, like `hll-sparse-max-bytes` in Redis. A larger HyperLogLog uses the dense encoding, with 6 bits
+ * per register.
  */
 const sparseBytesMax = 3_000;
 /** The header flag that marks Redis' cached cardinality as stale. */
 const staleCount = 0x80;
 const factor = 0xc6a4a7935bd1e995n;
 
-/** For each register, the longest run of zeros seen, plus one; 0 if it has seen no element. */
+/** The value of each register: the longest run of zeros seen, plus one. A register is 0 if no element has hashed to it. */
 export type Registers = Uint8Array;
 
 /** Decodes the registers. Throws `CommandError` if the bytes are not a HyperLogLog. */
@@ -106,8 +108,10 @@ function denseBody(registers: Registers): Uint8Array {
 }
 
 /**
- * Decodes the sparse encoding, which run-length encodes the registers. `00nnnnnn` and `01nnnnnn nnnnnnnn` are n + 1 registers that hold
- * zero, and `1vvvvvnn` is n + 1 registers that hold v + 1.
+ * Decodes the sparse encoding, which is a run-length encoding of the registers:
+ *
+ * - `00nnnnnn` or `01nnnnnn nnnnnnnn` stands for n + 1 registers that hold zero.
+ * - `1vvvvvnn` stands for n + 1 registers that hold v + 1.
  */
 function sparseRegisters(bytes: Uint8Array): Registers {
   const registers = new Uint8Array(registerCount);

@@ -123,7 +123,7 @@ function getAndExpire(cell: KeyCell, words: Words): Reply {
   for (let index = 2; index < words.length; index++) {
     const given = optionOf(words[index]);
     const isTimed = isExpiryOption(given);
-    // The same option may be repeated, but different options are mutually exclusive.
+    // An option may be repeated, but two different options cannot be combined.
     if ((!isTimed && given !== 'persist') || (option || given) !== given) throw syntaxError();
     option = given;
     if (!isTimed) continue;

@@ -1,9 +1,9 @@
 /**
  * Client-side caching (`CLIENT TRACKING`): sends invalidations to clients whose cached values are stale.
  *
- * The node remembers which client has read which key, and is notified of every write on any node. A key is registered before it is read, so
- * that no write is missed in between. If notifications from another node may have been lost, clients are told to flush their whole cache.
- * As in Redis, a client gets one invalidation for a key, and no more until it reads the key again.
+ * This node remembers which client has read which key, and is notified of every write in the cluster. Tracking of a key starts before the
+ * key is read, so that no later write is missed. If notifications from another node may have been lost, clients are told to flush their
+ * whole cache. As in Redis, a client gets one invalidation for a key, and no more until it reads the key again.
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -82,15 +82,18 @@ interface Redirected {
 const channel = Buffer.from('redirected-keys');
 /** The maximum number of tracked keys. When it is exceeded, the oldest key is invalidated, as with Redis' `tracking-table-max-keys`. */
 const keysMax = 200_000;
-/** The maximum delay of a field expiry timer, so that timers don't pile up. A hash whose next field expires later is invalidated early. */
+/**
+ * The maximum delay of a field expiry timer. The limit keeps timers from piling up. If a hash's next field expiry is further away, the hash
+ * is invalidated early.
+ */
 const fieldTimerMsMax = 600_000;
 
 export class ClientTracking implements KeyNewsListener {
   readonly #server: Server;
   readonly #clients = new Map<TrackedClient, Tracked>();
   /**
-   * The tracking table. Maps each stored key to the clients that have read it, and to the key's name as each client sees it. Oldest key
-   * first.
+   * The tracking table, oldest key first. For each stored key, it lists the clients that have read the key, and the key name that each
+   * client used.
    */
   readonly #readers = new Map<string, Map<TrackedClient, Buffer>>();
   /** The time of the next scheduled invalidation for each hash that has expiring fields. */

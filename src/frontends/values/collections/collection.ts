@@ -15,7 +15,7 @@ export interface AnyCollection {
   readonly isLong: boolean;
   /** The content as B+trees. A small collection rebuilds them on each call. */
   readonly trees: readonly PageTree[];
-  /** The whole content serialized as a single value, in the format of collection-codec.ts. */
+  /** The whole content serialised as a single value, in the format of collection-codec.ts. */
   readonly inOnePiece: OnePiece;
 }
 
@@ -27,7 +27,13 @@ export interface OnePiece {
   readonly format?: number;
 }
 
-/** An element of a collection: a hash field with its value and expiry, a sorted set member with its score, a set member, or a list item. */
+/**
+ * An element of a collection. It is one of:
+ *
+ * - a hash field, with its value and expiry;
+ * - a sorted set member, with its score;
+ * - a set member or a list item.
+ */
 export type Element = readonly [
   name: BinaryText,
   value?: BinaryText | number | undefined,

@@ -65,7 +65,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
     return this.walk({ start: 0, end: this.size })[Symbol.iterator]();
   }
 
-  /** Iterates over a range of positions in batches, so that a caller that stops early reads no further pages. */
+  /** Iterates over a range of positions. Items are loaded in batches, so no further pages are read if the caller stops early. */
   walk({ start, end }: TreeRange): Iterable<BinaryText> {
     return this.#content instanceof PageTree
       ? itemsIn(this.#content, start, end)

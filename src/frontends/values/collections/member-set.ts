@@ -1,4 +1,4 @@
-/** A Redis set: a named collection whose members have no values. */
+/** A Redis set, implemented as a map from each member to an empty value. */
 
 import type { PageTree } from '../../../core/pages/page-tree.ts';
 import { withLength, type BinaryText, type TextReader } from '../text-codec.ts';

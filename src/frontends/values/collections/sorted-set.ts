@@ -57,7 +57,10 @@ export class SortedSet extends NamedCollection<number> {
     return { text, scores: members.map(([, score]) => score) };
   }
 
-  /** Prefetches the members' pages in both trees. In the score index, this covers both their current scores and the new `scores`. */
+  /**
+   * Prefetches the pages that hold `members` in both trees. In the score index, each member is looked up under its current score and under
+   * its new score in `scores`.
+   */
   override prepare(members: readonly BinaryText[], scores: readonly number[] = []): void {
     if (!this.isLong) return;
     super.prepare(members);
@@ -117,15 +120,18 @@ export class SortedSet extends NamedCollection<number> {
     return { start, end: Math.max(start, this.#behind(max.value, !max.isOpen)) };
   }
 
-  /** The rank at which the members with `score` begin or, if `isBehind`, the rank just past them. */
+  /**
+   * The rank of the first member whose score is at least `score`. If `isBehind` is true, the rank of the first member whose score is
+   * greater.
+   */
   #behind(score: number, isBehind: boolean): number {
     if (this.isLong) return this.#byScore.tree.rankOf(isBehind ? behindScore(score) : keyOfScore(score));
     return this.#firstWhere(([, other]) => (isBehind ? other > score : other >= score));
   }
 
   /**
-   * The rank range of the members that lie lexicographically between `min` and `max`. As in Redis, all scores must be equal, since only
-   * then are members sorted by name.
+   * The rank range of the members that lie lexicographically between `min` and `max`. As in Redis, all scores must be equal, because
+   * otherwise the members are not sorted by name.
    */
   betweenMembers(min: RangeEnd<BinaryText>, max: RangeEnd<BinaryText>): TreeRange {
     const start = this.#firstWhere(([member]) => (min.isOpen ? member > min.value : member >= min.value));
