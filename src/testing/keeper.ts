@@ -1,11 +1,12 @@
 /**
  * A helper process for a test cluster. It kills the nodes after the test run, and simulates network partitions between them.
  *
- * Cleanup happens here because a killed test runner cannot clean up. This process sees its IPC channel close no matter how the runner
- * exits.
+ * Cleanup happens here because a killed test runner cannot clean up. However the runner exits, the IPC channel to this process closes,
+ * which triggers the cleanup.
  *
  * Nodes reach each other through TCP proxies in this process, one for each direction, so simulating a partition needs no special
- * privileges. A cut link forwards nothing but keeps its connections open, as in a real partition. Restoring the link closes them.
+ * privileges. A cut link forwards nothing but keeps its connections open, as in a real partition. Restoring the link closes those
+ * connections.
  */
 
 import { rm } from 'node:fs/promises';
@@ -38,10 +39,7 @@ export type ToKeeper =
 /** The reply to a message. For `connect`, it lists the proxy port of each link, in request order. For other messages it is empty. */
 export type FromKeeper = readonly number[];
 
-/**
- * The delay before the second search for node processes. A starting node that has already read its config file writes its pid file within
- * this time.
- */
+/** The delay before the second search for node processes. It gives a node that is still starting time to write its pid file. */
 const secondLookMs = 500;
 
 class LinkProxy {

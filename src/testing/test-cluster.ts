@@ -10,8 +10,9 @@
  *   await cluster.start('n3');
  *   await cluster.untilLevel();
  *
- * The nodes are processes that listen on free loopback ports, with their data in a temporary folder. Closing the cluster removes
- * everything, and so does the exit of the test run, even if it is killed (`keeper.ts`). Test files may run their clusters at the same time.
+ * The nodes are processes that listen on free loopback ports, with their data in a temporary folder. Closing the cluster removes the
+ * processes and the folder. They are also removed when the test runner exits or is killed (`keeper.ts`). Test files may run their clusters
+ * at the same time.
  */
 
 import { isError } from '../core/errors.ts';
@@ -75,7 +76,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
       return cluster;
     } catch (error) {
       await cluster.close();
-      // The node is a separate process, so the system error code is available only in the log lines that the message quotes.
+      // The node is a separate process, so its system error code appears only in the log lines quoted in the error message.
       const isTaken = isError(error) && error.message.includes('EADDRINUSE');
       if (!isTaken || attempt === attemptsMax) throw error;
     }

@@ -1,9 +1,9 @@
 /**
- * A cluster of real processes in a temporary folder and on random ports, for `demo` and the end-to-end tests.
- * It never touches `./data` or the cluster of `./nodes.json`.
+ * A cluster of real processes for `demo` and the end-to-end tests. It uses a temporary folder and random ports. It never touches `./data`
+ * or the cluster of `./nodes.json`.
  *
  * All nodes share one nodes.json, so every CLI command works on this cluster. `test-cluster.ts` gives each node its own file instead, so
- * that it can block traffic between nodes.
+ * that tests can block traffic between nodes.
  */
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';

@@ -46,7 +46,10 @@ export interface ExportResult {
   readonly keys: number;
   /** Whether keys may be missing because the user lacks permission to read them. */
   readonly isPartial: boolean;
-  /** Whether keys were migrating into key groups during the export, in which case some may be missing. */
+  /**
+   * Whether keys were migrating into key groups (sets of keys stored together in one record) during the export. If so, some keys may be
+   * missing.
+   */
   readonly wereMoving: boolean;
   /** The cursor to resume from; undefined if the export is complete. Some keys of that page may already have been written. */
   readonly next: string | undefined;

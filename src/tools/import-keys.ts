@@ -23,8 +23,8 @@ import type { WrittenLine } from './written-lines.ts';
 const batchEntriesMax = 1_000;
 const batchBytesMax = 16 * 1024 * 1024;
 /**
- * Maximum number of collections in `#begun`. It is sufficient because an export interleaves a collection's parts only with keys from the
- * same page, and a page has at most 1,000 keys.
+ * Maximum number of collections in `#begun`. This is enough: in an export, only keys from the same page of the key listing appear between
+ * the parts of a collection, and a page has at most 1,000 keys.
  */
 const begunMax = 10_000;
 
@@ -56,8 +56,8 @@ export interface ImportOptions {
   /** Whether to continue no matter how many entries are rejected. */
   readonly skips?: boolean;
   /**
-   * Whether the entries come from another database, such as Redis. If so, unsupported entries are expected, and only rejections by the
-   * cluster count towards aborting the import.
+   * Whether the entries come from another database, such as Redis. If so, unsupported entries are expected. Only entries that the cluster
+   * rejects then count towards the limit at which the import is aborted.
    */
   readonly areForeign?: boolean;
   /** Whether imported values overwrite newer values in the cluster. */
@@ -116,10 +116,10 @@ class ImportRun {
   readonly #options: ImportOptions;
   #batch: ReadEntry[] = [];
   #batchBytes = 0;
-  /** The number of rejected entries that count towards aborting the import. */
+  /** The number of rejected entries that count towards the limit at which the import is aborted. */
   #unexpected = 0;
   #keysOfBatch = new Set<number>();
-  /** Key hashes of the collections whose first part has been written and that may have more parts. */
+  /** Key hashes of the collections that may still be incomplete. The first part of each has been written. */
   readonly #begun = new LastNumbers(begunMax);
 
   /** For each collection, by key hash, the number of elements that were skipped as too large. */

@@ -12,7 +12,10 @@ const openObject = /^\s*\{\s*$/;
 const lastComma = /,\s*$/;
 const firstBracket = /^\s*\[\s*(?=\{)/;
 const lastBracket = /(?<=\})\s*\]\s*$/;
-/** Maximum length of a line that is checked for consisting of only a bracket and whitespace. */
+/**
+ * Maximum length of a line that can be recognised as a lone bracket or brace. Also the number of bytes examined at each end of a longer
+ * line.
+ */
 const bracketBytesMax = 256;
 
 interface OpenEntry {

@@ -74,7 +74,7 @@ export function failUnlessDone({
   throw new CommandFailure(`${failure?.message ?? 'Interrupted.'}\n${commandFrom(String(next))}`);
 }
 
-/** Runs a task that Ctrl+C interrupts; a second Ctrl+C terminates this process immediately. */
+/** Runs a task that can be interrupted with Ctrl+C. A second Ctrl+C terminates this process immediately. */
 export async function runLongTask<Result>(run: (task: LongTask) => Promise<Result>): Promise<Result> {
   const task = new LongTask();
   const onSignal = (): void => {

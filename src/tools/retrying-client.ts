@@ -21,15 +21,15 @@ const pauseMsMin = 100;
 const pauseMsMax = 2_000;
 const giveUpAfterMsDefault = 60_000;
 
-/** Maximum requests in flight: enough to share fsyncs, and few enough to leave capacity for other clients. */
+/** Maximum requests in flight. It is high enough for writes to share fsyncs, and low enough to leave capacity for other clients. */
 const requestsAtOnce = 128;
-/** Maximum open connections. Each request in flight needs its own, so additional requests wait for a free connection. */
+/** Maximum open connections. A connection carries one request at a time, so additional requests wait for a free connection. */
 const connectionsMax = 64;
 
 /** The cluster cannot read or write this key, although it serves other keys. */
 export class KeyRefused extends CommandFailure {}
 
-/** The key was unavailable until the retry timeout expired. */
+/** The key was still unavailable when the retry timeout expired. */
 export class KeyUnavailable extends KeyRefused {}
 
 export type Answer = Extract<NodeReply, { readonly kind: 'answered' }>;

@@ -73,5 +73,7 @@ export function streamOfJson(json: unknown): Stream | undefined {
 export function binaryOf(text: unknown): BinaryText | undefined {
   if (typeof text !== 'string' || !text.isWellFormed()) return undefined;
   if (!text.startsWith(base64Prefix)) return Buffer.from(text).toString('latin1');
-  return Buffer.from(decodeBase64(text.slice(base64Prefix.length), 'a name or item')).toString('latin1');
+  return Buffer.from(decodeBase64(text.slice(base64Prefix.length), 'a field, member or item')).toString(
+    'latin1',
+  );
 }

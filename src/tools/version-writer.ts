@@ -1,6 +1,6 @@
 /**
- * Writes keys from a backup or an export, using ordinary client requests. Each key keeps its original version id or is assigned a later
- * one. A newer version in the cluster is not overwritten.
+ * Writes keys from a backup or an export, using ordinary client requests. Each key keeps its original version id or is assigned a later id.
+ * A newer version in the cluster is not overwritten.
  */
 
 import { decodeSiblings, siblingsType } from '../core/siblings/sibling-bytes.ts';
@@ -54,7 +54,7 @@ export function countsText({ written, newer, deleted, expired }: Readonly<Record
 }
 
 /**
- * Writes a version; a large collection is appended in parts. Throws `KeyRefused` if the cluster rejects the key, or another
+ * Writes one version of a key. A large collection is written in parts. Throws `KeyRefused` if the cluster rejects the key, or another
  * `CommandFailure` if the node is unavailable.
  */
 export async function writeVersion(client: RetryingClient, write: KeyVersion): Promise<Written> {
@@ -101,8 +101,8 @@ export async function writeParts(
     }
     if (next === 'expired') return next;
     if (next === 'there') continue;
-    // `newer` is expected for the first parts when an interrupted import is resumed. After a part has been written, it means that a client
-    // modified the key.
+    // When an interrupted import is resumed, `newer` is expected for the first parts. But once a part has been written, `newer` means that
+    // a client modified the key.
     if (next === 'newer' && written === 'written') throw new KeyRefused(changedMeanwhile);
     written = next === 'written' ? next : (written ?? next);
   }
@@ -110,7 +110,7 @@ export async function writeParts(
   return written ?? 'newer';
 }
 
-/** The error message for a collection that a client modified between two parts of its import. */
+/** The error message for a collection that a client modified while its parts were being imported. */
 export const changedMeanwhile =
   'a client modified this collection during the import, so its remaining elements were skipped: import it again with --overwrite';
 
@@ -195,7 +195,7 @@ async function isMissing(client: RetryingClient, key: Uint8Array): Promise<boole
   return (await client.send({ method: 'HEAD', path: keyPath(key) })).status === 404;
 }
 
-/** Throws `CommandFailure` if many keys have been rejected and they are the majority, since that suggests a cause that affects all keys. */
+/** Throws `CommandFailure` if many keys have been rejected and they outnumber the other keys. The cause then probably affects all keys. */
 export function checkRefusals(what: string, refused: number, others: number): void {
   if (refused < programLimits.importFaultsMax || refused <= others) return;
   throw new CommandFailure(`${refused} ${what}; the rest were not attempted.`);

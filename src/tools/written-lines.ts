@@ -1,6 +1,6 @@
 /**
- * Reads the lines of a text file in UTF-8 or UTF-16, with or without a byte-order mark or gzip compression, and with any line endings.
- * Empty lines are skipped, but counted.
+ * Reads the lines of a UTF-8 or UTF-16 text file. The file may be gzipped, may start with a byte-order mark, and may use any line endings.
+ * Empty lines are skipped, but they count towards line numbers.
  */
 
 import { pipeline, Readable } from 'node:stream';

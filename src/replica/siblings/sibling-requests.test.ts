@@ -7,7 +7,7 @@ import type { SiblingWriteOutcome } from './siblings-api.ts';
 const siblings = [{ prefix: 'cart/', redis: 'refuse' }] as const;
 const key = new TextEncoder().encode('cart/1');
 const reason =
-  /^this key would have 2 siblings of \d+ bytes in all, but the limits are 16383 siblings and \d+ bytes: read the siblings, /;
+  /^this key would have 2 siblings totalling \d+ bytes, but the limits are 16383 siblings and \d+ bytes: read the siblings, /;
 
 /** Writes without reading, which leaves one more sibling. */
 async function write(stage: Stage, bytes: number): Promise<SiblingWriteOutcome> {

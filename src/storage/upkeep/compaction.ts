@@ -5,14 +5,13 @@
  * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
  * a given point.
  *
- * Compaction copies the live entries (those that the index points to) byte for byte. It also keeps drops and forgotten entries while an
- * older segment may hold the versions that they removed. Otherwise a replay would resurrect those versions.
+ * Compaction copies the live entries (those that the index points to) byte for byte. It also keeps drops and forgotten entries for as long as
+ * an older segment may hold the versions that those entries removed. Otherwise a replay would resurrect those versions.
  *
  * The log is fsynced before the output is renamed into place, so that a newer version is durable before the entry that it replaces
  * disappears. Only then is the index updated, in batches, to point to the output. Entries that were superseded in the meantime are skipped.
  * The input files are kept until a checkpoint that no longer lists them is durable, so a crash always leaves either the inputs or the
- * output. The output is written even if it is empty: it covers the run's segment ids, so that recovery ignores any older file with those
- * ids.
+ * output. Even an empty output file is written: its name covers the run's segment ids, so recovery ignores any older file with those ids.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -52,7 +51,7 @@ export interface CompactionOptions {
   readonly run: readonly Segment[];
   readonly keepsDrops: boolean;
   readonly floors: StabilityFloors;
-  /** Log entries before this sequence supersede nothing that is stored in the segments before the run. */
+  /** No log entry before this sequence supersedes a version in a segment that precedes the run. */
   readonly cleanSequence: number;
   /** Sequence at the start of the segment after the run. */
   readonly endSequence: number;
@@ -129,7 +128,7 @@ class Compaction {
       const segment = new Segment({ ...header, file, end: output.end });
       index.segments.add(segment);
       await this.#replace(segment);
-      // The output includes entries that were forgotten after they had been copied.
+      // Some entries were forgotten after they had been copied, so the output contains them too.
       const forgotten = collectedBytesOf(run) - collectedBefore;
       const copiedAndDead = this.#movedBytes - segment.liveBytes;
       segment.collectedBytes += this.#collectedBytes + Math.min(forgotten, copiedAndDead);
@@ -167,7 +166,8 @@ class Compaction {
   }
 
   /**
-   * Whether the segment has few live entries, and no dead entries that must be kept. A corrupt segment need only meet the second condition.
+   * Whether the segment has few live entries and no dead entries that must be kept. For a corrupt segment, the number of live entries is
+   * ignored.
    */
   #isSparse(position: number): boolean {
     const segment = this.#options.run[position];
@@ -242,8 +242,8 @@ class Compaction {
   }
 
   /**
-   * Whether a dead entry must be kept because a replay without it could resurrect the version that it superseded. This applies only to
-   * forgotten entries, and to drops of records that this node holds as a replica.
+   * Whether a dead entry must be kept, because otherwise a replay could resurrect the version that the entry superseded. This applies only
+   * to forgotten entries, and to drops of records that this node holds as a replica.
    */
   #isCollected(entry: EntryView, bytes: Uint8Array): boolean {
     if (entry.spaceName !== '') return false;
@@ -255,7 +255,7 @@ class Compaction {
     // If this version was evicted from a cache, so were all versions that it superseded.
     if (index.cuts.isGone(record)) return false;
     if (!isCollectable(version, floors.floorFor(token))) return false;
-    // The entry is not needed if the key has a newer, intact version, since that version also supersedes the old versions.
+    // The entry is not needed if the key has a newer, intact version, which supersedes everything that this entry superseded.
     const slot = index.find(index.own, key, token);
     return slot < 0 || index.own.table(token).isDamagedAt(slot);
   }
@@ -327,7 +327,7 @@ function collectedBytesOf(run: readonly Segment[]): number {
 /** An entry that was copied from offset `from` of an input segment to offset `to` of the output. */
 interface Move {
   readonly token: Token;
-  /** Position of the input segment in the run. Likewise, `space` is the position of the key space in `#spaces`. */
+  /** Position of the input segment in the run. The next field, `space`, is the position of the key space in `Compaction.#spaces`. */
   readonly segment: number;
   readonly space: number;
   readonly length: number;

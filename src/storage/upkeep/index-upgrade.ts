@@ -3,8 +3,8 @@
  * ("branch").
  *
  * The upgrade reads the key of each such slot once, in the background, using a limited fraction of event loop time. Meanwhile the store
- * serves requests, and reads the missing keys and expiries from the log on demand. The upgrade starts only once checkpoints may be written
- * in format 3, since it would otherwise have to be repeated after a restart.
+ * serves requests, and reads the missing keys and expiries from the log on demand. The upgrade does not start until checkpoints may be
+ * written in format 3. Otherwise a restart would lose its results.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
@@ -69,14 +69,13 @@ export class IndexUpgrade {
         await nextTurn(clock);
       }
     }
-    // Skip the checkpoint if no slot was upgraded, which happens when an earlier upgrade left only unreadable keys.
+    // Skip the checkpoint if no slot was upgraded. This happens when all remaining slots have unreadable keys.
     if (index.branches.unknownSlots < keys) await checkpoint();
     observer.log('info', 'index.upgraded', 'the index upgrade is complete');
   }
 
   /**
-   * Upgrades as many slots as fit into one event loop tick. Returns the position to resume at as a token, since slots may move between
-   * ticks.
+   * Upgrades as many slots as fit into one event loop tick. Returns the token to resume at, since slot numbers may change between ticks.
    */
   #completeSome(table: PartitionIndex, from: Token): Token | undefined {
     const { sweptSlotsPerTurn, sweptSlotsPerRead } = storageLimits;

@@ -1,10 +1,10 @@
 /**
  * The scrubber: rereads and verifies every entry that the index points to, at a limited rate.
  *
- * It finds silent disk corruption before the other replicas fail and this copy is needed. An entry is marked as corrupt if its checksum is
- * wrong or its version differs from the version in its index slot. Its bytes are quarantined. It is also excluded from the Merkle hash of
- * its partition, so anti-entropy finds the difference and repairs it. Dead entries are not scrubbed, because compaction verifies all
- * entries that it copies.
+ * Its purpose is to find silent disk corruption while other replicas still have an intact copy. An entry is marked as corrupt if its
+ * checksum is wrong or its version differs from the version in its index slot. A corrupt entry is quarantined and excluded from its
+ * partition's Merkle hash, so that anti-entropy finds a difference and repairs the key. Dead entries are not scrubbed, because compaction
+ * verifies all entries that it copies.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -87,7 +87,10 @@ export class Scrubber {
     }
   }
 
-  /** Collects the next page of entries to verify, starting at slot `first`. Entries with the same token are never split across pages. */
+  /**
+   * Collects the next batch (page) of entries to verify, starting at slot `first`. Entries with the same token are never split across
+   * pages.
+   */
   #pageFrom(table: PartitionIndex, first: number): readonly Suspect[] {
     const page: Suspect[] = [];
     let bytes = 0;
@@ -124,7 +127,7 @@ export class Scrubber {
   }
 }
 
-/** Returns the first slot after a page. It searches by the page's last token, because slots may have moved. */
+/** Returns the first slot after a page of entries. Slots may have moved, so the search uses the page's last token. */
 function slotBehind(table: PartitionIndex, page: readonly Suspect[]): number {
   const last = page.at(-1)?.token;
   if (last === undefined) return -1;

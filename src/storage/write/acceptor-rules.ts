@@ -35,7 +35,7 @@ export interface AcceptorRulesOptions {
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
   /** Returns the newest version of a key, whether durable or staged. */
   readonly heldOf: (space: KeySpace, key: TokenKey) => HeldVersion | undefined;
-  /** Stores a promise for the ballot `dot`. Called when a rejection shows that the key needs another consensus round. */
+  /** Stores a promise for the ballot `dot`. Called when this acceptor rejects a request and the key needs another consensus round. */
   readonly note: (key: KeyBytes, dot: Dot) => void;
 }
 

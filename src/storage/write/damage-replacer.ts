@@ -1,12 +1,12 @@
 /**
  * Replaces a corrupt version with the records that other replicas hold for its token.
  *
- * The corrupt index slot stays until the new record is durable, and is then replaced atomically. If no replica holds a record, the slot is
- * simply removed.
+ * The version's index slot stays until the new record is durable, and is then replaced atomically. If no replica holds a record, the slot
+ * is simply removed.
  *
- * The removal cannot be written to the log, because the key of the corrupt entry may be unreadable. It survives a restart only because the
- * next checkpoint omits the slot. So an entry is replaced only if it was read and failed its checksum. An entry that caused a disk read
- * error may be intact, and a replay of the log would bring it back.
+ * The removal cannot be written to the log, because the key of the corrupt entry may be unreadable. The removal survives a restart only
+ * because the next checkpoint omits the slot. For that reason, an entry is replaced only if it could be read but failed its checksum. After
+ * a disk read error the entry may still be intact, and a log replay would then bring it back.
  */
 
 import { isCollectable } from '../../core/stability.ts';

@@ -1,8 +1,8 @@
 /**
  * Decides which writes free space in the store. On a full disk, only these writes may use the reserved space (log/log-reserve.ts).
  *
- * They are tombstones, removals of hints and Paxos promises, versions smaller than their predecessor, and updates that remove an entry or a
- * page from a B+tree. Writes of Paxos promises are allowed too, since many deletes need consensus.
+ * The writes that free space are tombstones, removals of hints or of Paxos promises, versions smaller than their predecessor, and updates
+ * that remove an entry or a page from a B+tree. New Paxos promises may also use the reserved space, since many deletes need consensus.
  */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';

@@ -1,10 +1,10 @@
 /**
- * The Paxos ballots that this node has promised in memory only. They are used for fast-path updates (accepts without a prepare) of keys for
- * which this node is both a replica and the coordinator (replica/consensus/round.ts).
+ * The Paxos ballots that this node has promised in memory only. They are used for fast-path updates (accepts without a prepare phase) when
+ * this node is both the coordinator and a replica of the key (replica/consensus/round.ts).
  *
  * An in-memory promise works like a stored promise: this node rejects versions of the key with a lower ballot. The promise is released once
  * a version or a stored promise with at least that ballot is on disk. A crash loses all in-memory promises. After a restart, the node
- * therefore assumes for every key that it may have promised any ballot with a timestamp up to `formerUntilMs`.
+ * therefore acts as if it had promised, for every key, all ballots with timestamps up to `formerUntilMs`.
  *
  * Keys with the same token share one promise, with the higher of their ballots. This can only cause a few unnecessary rejections.
  */

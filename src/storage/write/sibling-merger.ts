@@ -4,8 +4,8 @@
  *
  * The "floor" of a partition is its tombstone GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
  *
- * If a key is no longer configured to keep siblings, incoming siblings are still joined with stored siblings, since the replicas that wrote
- * them may not have seen each other's writes. If either record is a plain version (one without siblings), the later dot wins.
+ * If a key is no longer configured to keep siblings, incoming siblings are still joined with stored siblings, since the replicas may not
+ * have seen each other's writes. But if either record of such a key is a plain version (one without siblings), the later dot wins.
  *
  * A join must first read the stored record, which is asynchronous. Merges of the same key are therefore serialised. Otherwise two merges
  * could read the same stored record, and one result would be lost.
@@ -107,8 +107,8 @@ export class SiblingMerger {
   }
 
   /**
-   * Merges a hint. A joined hint keeps the timestamp of its first write, so that the floor can't advance past that write. Only the counter
-   * in its dot increases.
+   * Merges a hint. A joined hint keeps the timestamp of its first write, so that the floor can't advance past that write. A join increments
+   * only the counter in the hint's dot.
    */
   async #mergeHint(space: KeySpace, record: StoredRecord): Promise<MergeResult> {
     const { checksum, appender, keys } = this.#options;
@@ -149,8 +149,8 @@ export class SiblingMerger {
   }
 
   /**
-   * Rejects a client's write if the key's siblings would exceed the count or size limit. The limits leave headroom for siblings that other
-   * replicas have accepted concurrently.
+   * Rejects a client's write if the key's siblings would exceed the count or size limit. These limits leave headroom for siblings that
+   * other replicas have accepted concurrently.
    */
   #checkRoom(joined: StoredRecord, siblings: number, held: StoredRecord | undefined): void {
     const { siblingWritersMax } = storageLimits;
@@ -160,13 +160,16 @@ export class SiblingMerger {
     if (!isTooLong && siblings <= countMax) return;
     throw new StoreError(
       'LIMIT_EXCEEDED',
-      `this key would have ${siblings} siblings of ${joined.length} bytes in all, but the limits are ${countMax} siblings and ` +
+      `this key would have ${siblings} siblings totalling ${joined.length} bytes, but the limits are ${countMax} siblings and ` +
         `${bytesMax} bytes: read the siblings, and write one value with the context of that read`,
     );
   }
 }
 
-/** Whether a sibling would be the root of a B+tree. That is not allowed: pages are kept only for a root that has its own record. */
+/**
+ * Whether a sibling would be the root of a B+tree. That is not allowed, because a tree's pages are kept only if its root is stored as a
+ * record of its own.
+ */
 function hasTree({ siblings }: SiblingState, records: readonly (StoredRecord | undefined)[]): boolean {
   const possible = records.flatMap((record) => (record === undefined ? [] : possibleRecords(record)));
   const trees = possible.filter(({ isTree }) => isTree);
@@ -183,7 +186,7 @@ function besideTree(): StoreError {
 
 /**
  * Joins an incoming record with the stored record. If the stored record is at or below the floor, no older versions can arrive. The
- * result's causal context can then omit versions that were replaced earlier, even if the client's context includes them.
+ * result's causal context can then omit versions that have already been replaced, even if the client's context lists those versions.
  */
 function joinHeld(
   held: SiblingState,

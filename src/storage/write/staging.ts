@@ -5,7 +5,7 @@
  * encoded as consecutive log entries.
  *
  * A new write is compared with the newest staged entry of its key. Otherwise two writes to one key in the same batch could both win. Reads
- * skip staged entries, because they could still be lost.
+ * skip staged entries, because a crash could still lose those entries.
  */
 
 import { equalRanges } from '../../core/bytes.ts';
@@ -37,7 +37,7 @@ export interface StagedEntryParts {
   readonly length: number;
   /** The entry that this write supersedes: either its location in the log, or an earlier staged entry. */
   readonly replaces: EntryPlace | StagedEntry | undefined;
-  /** True if this entry replaces a newer version, which is allowed because that version is unreadable. */
+  /** True if this entry replaces a newer but unreadable version. */
   readonly supplants: boolean;
   readonly waiter: MergeWaiter;
   /** The position of this write among the writes that share `waiter`. */
@@ -183,9 +183,9 @@ export interface StagedRun {
  * The staged records of one batch that came from runs. Each record is tracked as a "row" of 32-bit words (index-row.ts), which avoids an
  * object per record.
  *
- * Word 13 of a row is the number of its run, and word 14 is the record's position in that run. A key has at most one row, and only while no
- * other write to the key is staged. A second write converts the row into a `StagedEntry`, and marks the row as removed by setting word 7 to
- * 0.
+ * Word 13 of a row is the index of its run in `runs`, and word 14 is the record's position in that run. A record is tracked as a row only
+ * while it is the only staged write to its key. A second write converts the row into a `StagedEntry`, and marks the row as removed by
+ * setting word 7 to 0.
  */
 export class StagedRows {
   /** All rows, stored consecutively. */
@@ -194,7 +194,7 @@ export class StagedRows {
   count = 0;
   readonly #runs: StagedRun[] = [];
   batch: StagedBatch | undefined = undefined;
-  /** An open-addressed hash table from token to row number plus one. 0 marks an empty bucket. */
+  /** A hash table with open addressing, keyed by token. Each bucket holds a row number plus one, or 0 if it is empty. */
   #table = new Int32Array(4 * rowsAtFirst);
 
   /** Reserves space for a row, and returns its offset in `words`. */

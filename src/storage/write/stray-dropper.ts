@@ -1,8 +1,8 @@
 /**
- * Removes "strays": versions below the tombstone GC watermark (the floor) that only this disk still has.
+ * Removes "strays": versions that are older than the tombstone GC watermark (the floor) and that no other replica still has.
  *
- * For each stray, a removal entry is appended to the log, as for a delivered hint, so that a replay removes the stray too. That entry stays
- * in the log while an older segment may hold the stray. Unreadable versions are left for the replicas to repair.
+ * For each stray, a removal entry is appended to the log, so that a log replay also removes the stray. The removal entry stays in the log
+ * while an older segment may hold the stray. Unreadable versions are not removed here; they are repaired from other replicas.
  */
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
