@@ -1,9 +1,9 @@
 /**
  * Estimates a high quantile of recent latencies. The state is a single number, and each sample costs one comparison.
  *
- * Stochastic approximation (Robbins and Monro 1951; cf. "frugal streaming", Ma, Muthukrishnan, Sandler 2013): a sample above the estimate
- * raises it by a large step, and a sample below lowers it by a small step. Steps are relative to the estimate, so it adapts to a tenfold
- * rise in latency within about a hundred samples.
+ * Stochastic approximation (Robbins and Monro 1951; cf. "frugal streaming", Ma, Muthukrishnan, Sandler 2013): the estimate rises by a large
+ * step for each sample above it, and falls by a small step for each sample below it. Steps are proportional to the estimate, so the
+ * estimate adapts to a tenfold rise in latency within about a hundred samples.
  */
 
 /** Share of samples that may exceed the estimate. */

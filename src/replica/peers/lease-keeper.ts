@@ -21,9 +21,12 @@ interface WaitingNode {
   readonly tell: (given: LeaseGiven) => void;
 }
 
-/** An extended lease lasts this many times as long as a new lease. The holder renews it well before it expires. */
+/** An extended lease lasts this many times as long as a new lease. The holder renews the lease well before it expires. */
 const keptFactor = 4;
-/** How long a request waits for an extended lease before it gets `none`. The reply shows the requester that this node is still alive. */
+/**
+ * While another node holds an extended lease, a request waits this long and then gets `none`. That reply shows the requester that this node
+ * is still alive.
+ */
 const toldAfterMs = 100;
 
 interface KeyLease {
@@ -82,8 +85,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * Releases the lease if `node` still holds it. If `node` is waiting for the lease instead, its request resolves with `none`. Such a node
-   * has either continued without the lease, or will request it again for another transaction.
+   * Releases the lease if `node` still holds it. If `node` is only waiting for the lease, its request resolves with `none`. In that case
+   * the node has either continued without the lease, or will request it again for another transaction.
    */
   end(key: KeyBytes, node: NodeId): void {
     const name = keyText(key);
@@ -103,7 +106,7 @@ export class LeaseKeeper {
     if (lease === undefined) return;
     lease.cancelEnd();
     this.#leases.delete(name);
-    // Skip unresponsive nodes, which would hold the lease until it expires.
+    // Skip unresponsive nodes: such a node would hold the lease until it expires.
     let next = lease.waiting.shift();
     while (next !== undefined && this.#silentMs(next.node) >= this.#keyLeaseMsMax) {
       next.tell('none');

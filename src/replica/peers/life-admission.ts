@@ -3,16 +3,16 @@
  * from process start to exit (`core/node-life.ts`).
  *
  * - A connecting peer is checked against its latest known incarnation, and against the greatest log length reported by that incarnation.
- * - If a peer rejects this node's incarnation without ever having accepted it, the peer has seen an incarnation that this disk has no
- *   record of. This means that the disk was rolled back. The node must restart with a new incarnation and actor id (the writer id in its
- *   versions), and assume that every partition may have lost writes (`onRolledBack`).
- * - If a peer rejects this node's incarnation after accepting it, a second process is using this node's id. The same holds if the peer
- *   keeps seeing another incarnation as alive for longer than `idInUseGraceMs`. Two such processes would reject each other for ever, so the
+ * - If a peer rejects this node's incarnation without ever having accepted it, the peer has seen an incarnation unknown to this disk. This
+ *   means that the disk was rolled back. The node must restart with a new incarnation and actor id (the writer id in its versions), and
+ *   assume that every partition may have lost writes (`onRolledBack`).
+ * - If a peer rejects this node's incarnation after accepting it, a second process is using this node's id. The same holds if, for longer
+ *   than `idInUseGraceMs`, the peer reports that another incarnation is alive. Two such processes would reject each other for ever, so the
  *   rejected process exits (`onIdInUse`).
  *
  * The restarts can't loop. The new incarnation number exceeds both the previous number and the number that the peer knows. The node also
  * gets a new disk generation (a random id), so peers discard the log length that they remember. If peers remember different incarnations,
- * the node restarts at most once for each of them.
+ * the node restarts at most once for each remembered incarnation.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -119,8 +119,8 @@ export class LifeAdmission implements Admission {
   }
 
   /**
-   * Whether a peer has been reporting this node's id as in use for at least `idInUseGraceMs`. A dead process is considered alive for only a
-   * few seconds, so a longer period means that another process with this id is running.
+   * Whether a peer has been reporting this node's id as in use for at least `idInUseGraceMs`. Peers notice a dead process within a few
+   * seconds, so a longer period means that another process with this id is running.
    */
   #isInUseForLong(peer: NodeId): boolean {
     const nowMs = this.#options?.monotonicNow() ?? 0;

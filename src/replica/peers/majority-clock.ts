@@ -6,13 +6,12 @@
  * the cluster record. After a rebalance, the previous owners still count for a while, since majorities of the old and new sets need not
  * overlap.
  *
- * An old reading, plus the time elapsed since, is still an upper bound on the peer's clock unless that clock jumps forward. So the upper
- * bound `latestMs` can use old readings. An old reading is no longer a lower bound if the clock is set back, so the lower bound
- * `earliestMs` uses only fresh readings. When clocks are set back, `latestMs` decreases only once all readings from before the change are
- * stale.
+ * An old reading plus its age is still an upper bound on the peer's clock, unless that clock jumps forward. So the upper bound `latestMs`
+ * can use old readings. An old reading is no longer a lower bound if the clock is set back, so the lower bound `earliestMs` uses only fresh
+ * readings. When clocks are set back, `latestMs` decreases only once all readings from before the change are stale.
  *
  * A node that no longer reaches a majority keeps using its old readings, widened by the maximum drift. It also caps its lower bound at the
- * earliest clock that it can still read.
+ * earliest time shown by any clock that it can still read.
  */
 
 import type { NodeId, Timing } from '../../core/config.ts';

@@ -2,15 +2,15 @@
  * The cluster time: the latest time that a majority of the members' clocks has reached. A single wrong clock is outvoted. The node with the
  * wrong clock uses the cluster time instead, for timestamps and checks. This class does no I/O.
  *
- * Each heartbeat reply carries the peer's wall clock. The peer read it between the request and the reply, which gives a lower and an upper
- * bound on that clock's offset from this node's monotonic time. Further replies narrow the bounds (Marzullo and Owicki 1983). The offset
- * stays valid while the peer is down. This node's own clock is used unchanged, unless it lies outside the range that the other clocks
- * allow.
+ * Each heartbeat reply carries the peer's wall clock. The peer took that reading at some point between the request and the reply. This
+ * gives a lower and an upper bound on the offset between the peer's clock and this node's monotonic time. Further replies narrow the bounds
+ * (Marzullo and Owicki 1983). The offset stays valid while the peer is down. This node's own clock is used unchanged, unless it lies
+ * outside the range that the other clocks allow.
  *
  * All clocks may also run ahead together and later be set back. New timestamps must still exceed those issued while the clocks were ahead.
- * So each member's highest reading is remembered if it is ahead of the cluster time. A future time is accepted if a majority of the clocks
- * has shown it, or if two members have issued or accepted it as a timestamp. Two are enough because a key's replicas may be the only
- * members that still know of that time.
+ * So this class remembers each member's highest clock reading that was ahead of the cluster time. A future time is accepted if a majority
+ * of the clocks has shown it, or if two members have issued or accepted it as a timestamp. Two are enough because a key's replicas may be
+ * the only members that still know of that time.
  */
 
 import type { Clock } from '../../ports/clock.ts';
@@ -43,7 +43,7 @@ export class MemberClocks {
   #reachedLowMs = 0;
   #reachedHighMs = 0;
 
-  /** `toleranceMs` is how far this node's clock may lie outside the majority's before it is outvoted. */
+  /** `toleranceMs` is how far this node's clock may lie outside the range that the other clocks allow before it is outvoted. */
   constructor(options: { readonly members: number; readonly toleranceMs: number }) {
     this.#toleranceMs = options.toleranceMs;
     this.#setSize(options.members);

@@ -3,12 +3,13 @@
  * - The node's id.
  * - Its `NodeLife`, which identifies this run of the process: an incarnation number and a random number (`core/node-life.ts`). The
  *   incarnation increases at every start, and is on disk before it is used, so replies to an earlier incarnation are ignored.
- * - Its actor, the writer id in the version ids that it creates. The actor consists of the node id and the disk's generation, a random id.
- *   A node that lost its disk gets a new generation, so it never reuses a version id.
+ * - Its actor: the writer id that goes into every version id that the node creates. The actor consists of the node id and the disk's
+ *   generation, a random id. A node that lost its disk gets a new generation, so it never reuses a version id.
  *
  * Peers also check the length of the log within a generation: a disk that was rolled back has a shorter log. The incarnation is a plain
  * counter, not derived from a clock. So a node that returns with an old or empty disk presents an incarnation that its peers have already
- * seen, and they reject it. The node then calls `nextLife`, which picks a new generation and a higher incarnation than the peers know.
+ * seen, and they reject it. The node then calls `nextLife`, which picks a new generation and an incarnation higher than any that the peers
+ * have seen.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -35,7 +36,7 @@ export class NodeIdentity {
   readonly actor: string;
   /** Every timestamp used before this start is below this bound. */
   readonly clockBoundAtStartMs: number;
-  /** The upper bound on the timestamps of Paxos ballots that earlier incarnations promised in memory only. */
+  /** An upper bound on the timestamps of the Paxos ballots that earlier incarnations promised without writing the promise to disk. */
   readonly promisedUntilMs: number;
   readonly #disk: Disk;
   readonly #random: Random;
@@ -102,9 +103,10 @@ export class NodeIdentity {
   }
 
   /**
-   * Starts a new incarnation, because a peer remembers an incarnation (`known`) that this disk has no record of. The node gets a higher
-   * incarnation number and a new actor, since the old actor may have issued version ids that were lost from this disk. Peers reset the log
-   * length that they expect to `logEntries`. Resolves to the new identity once it is durable. The old identity rejects any further saves.
+   * Starts a new incarnation, because a peer remembers an incarnation (`known`) of which this disk has no record. The node gets a higher
+   * incarnation number and a new actor, since the old actor may have issued version ids that were lost from this disk. Peers then take
+   * `logEntries` as the expected length of this node's log. Resolves to the new identity once it is durable. The old identity rejects any
+   * further saves.
    */
   async nextLife(known: NodeLife, logEntries: number): Promise<NodeIdentity> {
     this.#isOver = true;

@@ -3,9 +3,9 @@
  * takes `nowMs` as an argument.
  *
  * A peer is up while it is connected and has not been silent for `peerDownAfterMs`. Any received frame resets the silence. In a large
- * cluster, two healthy nodes may exchange no messages for seconds. So silence counts only while a probe is unanswered, and is measured from
- * at most one heartbeat before that probe. A node whose own event loop has stalled does not count that time against its peers (cf.
- * Lifeguard, Dadgar et al. 2017): their messages may have arrived and be waiting unread.
+ * cluster, two healthy nodes may exchange no messages for seconds. So silence counts only while a probe is unanswered. Of the silence
+ * before that probe, at most one heartbeat interval counts. A node whose own event loop has stalled does not count that time against its
+ * peers (cf. Lifeguard, Dadgar et al. 2017): their messages may have arrived and be waiting unread.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -111,7 +111,10 @@ export class PeerHealth {
     }
   }
 
-  /** Whether this node has stalled since the second-to-last heartbeat. Messages from that time may still be unread. */
+  /**
+   * Whether this node is stalled now, or recovered from a stall less than one heartbeat interval ago. Messages that arrived during the
+   * stall may still be unread.
+   */
   wasStalled(nowMs: number): boolean {
     return this.#silenceUntil(nowMs) < nowMs || nowMs - this.#stalledUntilMs < this.#heartbeatMs;
   }

@@ -2,14 +2,14 @@
  * Ranks peers by responsiveness, to decide the order in which reads query them. It never affects ownership or the targets of writes. It
  * does no I/O, and takes `nowMs` as an argument.
  *
- * A peer becomes *suspect* after `strikesMax` consecutive strikes. A strike is a request that timed out, or that takes far longer than both
- * the other peers' latency and this peer's best latency. Strikes within `strikeSpacingMs` count as one, because a single pause hits all
- * requests in flight. Reads query a suspect last, so a slow peer delays only the first few requests. Heartbeats and probes continue, and
- * two consecutive fast replies clear the suspicion.
+ * A peer becomes *suspect* after `strikesMax` consecutive strikes. A request counts as a strike if it times out, or if its latency is far
+ * above both that of the other peers and this peer's best. Strikes less than `strikeSpacingMs` apart count as one, because a single pause
+ * hits all requests in flight. Reads query a suspect last, so a slow peer delays only the first few requests. Heartbeats and probes
+ * continue, and two consecutive fast replies clear the suspicion.
  *
- * A node does not blame its peers for its own stalls (Lifeguard, Dadgar et al. 2017). A late timer reveals a stall, and requests that were
- * in flight during it do not count against any peer. Latency is an exponentially weighted average over small replies to reads and
- * heartbeats. Writes are excluded, because fsync time does not show how fast a peer reads.
+ * A node does not blame its peers for its own stalls (Lifeguard, Dadgar et al. 2017). A timer that fires late reveals a stall. Requests
+ * that were in flight during the stall do not count against any peer. Latency is an exponentially weighted average over small replies to
+ * reads and heartbeats. Writes are excluded, because fsync time does not show how fast a peer reads.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -44,13 +44,15 @@ interface PeerRecord {
 const strikesMax = 3;
 const strikeSpacingMs = 10;
 const fastAnswersToTrust = 2;
-/** The weight of a new sample in the moving average. Faster samples weigh more, so the average falls faster than it rises. */
+/** The weight of a new sample in the moving average. Samples below the average weigh more, so the average falls faster than it rises. */
 const averageWeight = { up: 0.2, down: 0.5 };
 /** How often ranks are computed from the averages. */
 const rankEveryMs = 10;
 /**
- * A reply is slow if it takes at least `replicaLimits.suspectAfterMsMin`, and this many times as long as both the average of the fastest
- * other peer and this peer's best reply.
+ * A reply is slow if its latency exceeds all of these:
+ * - `replicaLimits.suspectAfterMsMin`;
+ * - this factor times the average latency of the fastest other peer;
+ * - this factor times this peer's lowest latency.
  */
 const slowFactor = 4;
 /**
@@ -149,7 +151,7 @@ export class PeerSuspicion {
   }
 
   /**
-   * True if a read should probe this suspect peer, by querying it in addition to the replicas that the read needs. Returns true at most
+   * True if a read should probe this suspect peer. A probe is an extra query, on top of those that the read needs. Returns true at most
    * once per `probeMs`.
    */
   takeProbe(peer: NodeId, nowMs: number): boolean {

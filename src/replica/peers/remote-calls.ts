@@ -36,9 +36,7 @@ interface Call {
   readonly kind: Request['kind'];
   readonly sentAtMs: number;
   readonly timeoutMs: number;
-  /**
-   * The peers that have not replied yet. An array is used because there are nearly always two, and a `Map` would double the cost of a call.
-   */
+  /** The peers that have not replied yet. There are nearly always two, so this is an array: a `Map` would double the cost of a call. */
   readonly waiting: AskedPeer[];
   cancelTimer: CancelTimer;
 }
@@ -80,7 +78,7 @@ export class RemoteCalls {
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
     /** The failure detector, which is notified of replies and timeouts. */
     readonly suspicion?: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'>;
-    /** Called when a peer rejects a request because it is already in a later placement epoch. */
+    /** Called when a peer rejects a request because the peer is already in a later placement epoch. */
     readonly onBehind?: (peer: NodeId) => void;
   }) {
     this.#transport = options.transport;
@@ -97,7 +95,7 @@ export class RemoteCalls {
     return this.#isOver;
   }
 
-  /** True once a peer has rejected a request because it is in a later placement epoch. */
+  /** True once a peer has rejected a request because the peer is in a later placement epoch. */
   get isBehind(): boolean {
     return this.#isBehind;
   }
@@ -287,8 +285,8 @@ function noTimer(): void {
 }
 
 /**
- * True for heartbeats and for requests that clients wait for. Other requests may legitimately take long, so their timeouts don't count
- * against the peer.
+ * True for heartbeats, and for requests on which a client is waiting. Other requests may legitimately be slow, so their timeouts don't
+ * count against the peer.
  */
 function isForeground(kind: Request['kind']): boolean {
   return kind === 'put' || kind === 'claim' || isShortRead(kind);

@@ -1,9 +1,9 @@
 /**
  * Keeps a publishing peer's copy of this node's pub/sub channel filter up to date, for the duration of one connection.
  *
- * Initially the peer has no copy, and forwards every published message. This node sends it the filter after the first unwanted message.
- * From then on, if a client subscribes to a channel that the peer's copy excludes, the subscription is confirmed only after the peer has
- * acknowledged an updated filter.
+ * Initially the peer has no copy, and forwards every published message. This node sends its filter when the peer first forwards a message
+ * that has no subscribers here. After that, a client may subscribe to a channel that the peer's copy excludes. Such a subscription is
+ * confirmed only after the peer has acknowledged an updated filter.
  */
 
 import { hasBit } from './channel-filter.ts';
@@ -11,7 +11,8 @@ import { hasBit } from './channel-filter.ts';
 export interface FilterUpdatesOptions {
   readonly filter: () => Uint8Array;
   /**
-   * Sends the filter, and resolves to whether the peer acknowledged it. Must not fail immediately, because it is retried without a delay.
+   * Sends the filter, and resolves to whether the peer acknowledged it. Must not fail immediately, because a failed send is retried without
+   * a delay.
    */
   readonly send: (filter: Uint8Array) => Promise<boolean>;
 }
@@ -51,8 +52,8 @@ export class FilterUpdates {
   }
 
   /**
-   * Sends filters until all waiting subscriptions are acknowledged. Only one filter is in flight at a time, and subscriptions that arrive
-   * in the meantime are batched into the next.
+   * Sends filters until the peer has acknowledged one for every waiting subscription. Only one filter is in flight at a time. Subscriptions
+   * that arrive in the meantime are batched into the next filter.
    */
   async #sendAll(first: (() => void)[]): Promise<void> {
     const waiting = (this.#waiting = first);

@@ -29,7 +29,10 @@ export interface KeyWatchOptions {
   readonly clockReading: () => HlcTime;
   readonly peerIncarnation: (peer: NodeId) => number | undefined;
   readonly ownersOf: (token: Token) => readonly NodeId[];
-  /** Whether a peer supports watch requests; nodes at compatibility level 1 don't. Undefined until the peer's first heartbeat arrives. */
+  /**
+   * Whether a peer supports watch requests; nodes at compatibility level 1 don't. Returns undefined until the peer's first heartbeat
+   * arrives.
+   */
   readonly takesQuestions: (peer: NodeId) => boolean | undefined;
   /** Returns the fingerprints of the versions that the local store holds for these tokens. */
   readonly fingerprints: (tokens: readonly number[]) => MaybePromise<Fingerprints>;
@@ -39,7 +42,7 @@ export interface KeyWatchOptions {
 interface Watched {
   readonly token: Token;
   readonly listeners: Set<() => void>;
-  /** The replicas with a pending poll, each with the last known version that was sent in its poll. */
+  /** The replicas that have a pending poll, each with the version that its poll carries. */
   readonly asked: Map<NodeId, Fingerprints>;
 }
 

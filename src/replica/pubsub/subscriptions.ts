@@ -15,7 +15,10 @@ export interface Subscriber {
   receive(message: ChannelMessage, pattern: Uint8Array | undefined): unknown;
 }
 
-/** The kind of a listener: a client's subscription, or `nodes` for a frontend that listens for internal messages between nodes. */
+/**
+ * The kind of a listener: one of the kinds of client subscription, or `nodes` for a frontend that receives internal messages from other
+ * nodes.
+ */
 export type ListenerKind = SubscriptionKind | 'nodes';
 
 interface Subscribed {

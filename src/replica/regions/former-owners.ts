@@ -1,8 +1,8 @@
 /**
  * Tracks this node's progress while keys move to this region from their former home region (the region that executed their writes).
  *
- * For each partition, it records the former region's replicas that this node has synced with since that region stopped accepting updates.
- * One replica is not enough: the last versions chosen by Paxos are only guaranteed to be on a majority of the replicas.
+ * For each partition, it records which of that region's replicas this node has synced with. Only syncs after the region stopped accepting
+ * updates count. One replica is not enough: the last versions chosen by Paxos are only guaranteed to be on a majority of the replicas.
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';

@@ -6,7 +6,8 @@
  * 1. The former home region finishes its updates in flight, so that no write intent is left.
  *
  * 2. The former home region stops consensus: a replica that has applied the new cluster record makes no Paxos promises for the keys. Once a
- *    prepare quorum has applied it, no value can be chosen in that region, and the region's clocks are later than all its updates.
+ *    prepare quorum has applied that record, no value can be chosen in that region. The region's clocks are then past the timestamps of all
+ *    its updates.
  *
  * 3. The new home region fetches its missing records from a prepare quorum of the former home region (region-anti-entropy.ts). It starts to
  *    serve the keys once an accept quorum of its own replicas has those records.
@@ -38,7 +39,10 @@ export class HomeMoves {
     this.#options = options;
   }
 
-  /** Returns the next edit of the cluster record that a move, or a change in another region, requires; undefined if no edit is needed. */
+  /**
+   * Returns the next edit that the cluster record needs, either to advance a move or to copy a change from another region; undefined if
+   * there is none.
+   */
   dueEdit(record: ClusterRecord): RecordEdit | undefined {
     // Moves of keys between regions continue even during a membership change.
     return this.#nextMove(record) ?? this.#options.peers.dueEdit(record);
@@ -50,7 +54,8 @@ export class HomeMoves {
     const { homes = [], here } = regions;
     const { peers, nodeClock, config } = this.#options;
     const told = peers.records.flatMap((other) => other.regions?.homes ?? []);
-    // Adopting an entry advances this node's clock to its `sinceMs`, so wait while that time is further ahead than the allowed clock skew.
+    // Adopting another region's entry advances this node's clock to the entry's `sinceMs`. So skip entries whose `sinceMs` is ahead by more
+    // than the allowed clock skew.
     const latestMs = nodeClock.wallNow + config.timing.clockSkewMsMax;
     const known = told.filter((entry) => !isBeingGiven(entry) && entry.sinceMs <= latestMs);
     const later = laterOf(homes, known);
@@ -81,8 +86,8 @@ export class HomeMoves {
 }
 
 /**
- * Applies the home regions in a cluster record. Also advances the clock, so that new local writes get later timestamps than all updates in
- * the former home regions.
+ * Updates `homes` with the home regions that a cluster record lists. Also advances the clock, so that new local writes get later timestamps
+ * than all updates in the former home regions.
  */
 export function followHomes(
   record: ClusterRecord,

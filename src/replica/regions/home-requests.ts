@@ -4,11 +4,11 @@
  *
  * A request is forwarded whole, in its frontend's own encoding, and the same frontend runs it in the home region. So a request needs only
  * one round trip between regions, and all its reads happen in the home region. A request is sent at most once. The receiving node ignores
- * duplicates, and never forwards a request a second time. If the keys have moved to another region meanwhile, the request fails and changes
+ * duplicates, and never forwards the request any further. If the keys have moved to another region meanwhile, the request fails and changes
  * nothing.
  *
- * When a peer becomes unreachable, the requests sent to it have an unknown outcome. The requests received from it are cancelled if they are
- * still waiting.
+ * When a peer becomes unreachable, the requests sent to it have an unknown outcome. Requests received from that peer are cancelled if they
+ * are still waiting to execute.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -60,8 +60,8 @@ export interface HomeApi {
   /** Whether any key's home region is another region. This flag is checked on every request. */
   readonly isAway: boolean;
   /**
-   * The home region of a key, given its record key (for a grouped key, the key of the group's record). Undefined if the home region is this
-   * region, or if the key is active-active.
+   * The home region of a key. `record` is the key under which its record is stored: for a key in a key group, the key of the group's
+   * record. Undefined if the home region is this region, or if the key is active-active.
    */
   awayOf(record: Uint8Array): string | undefined;
   /** The default home region; undefined if it is this region. */
@@ -233,7 +233,7 @@ export class HomeRequests implements HomeApi {
     for (const client of arrivals.clients.values()) client.leave();
   }
 
-  /** Returns the state of the requests received from this incarnation of a peer; undefined if a newer incarnation is known. */
+  /** Returns the tracker for requests from this incarnation of a peer; undefined if a newer incarnation is known. */
   #arrivalsFrom({ id, incarnation }: PeerIdentity): Arrivals | undefined {
     const known = this.#arrivals.get(id);
     if (known !== undefined && known.incarnation >= incarnation) {

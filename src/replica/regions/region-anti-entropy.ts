@@ -2,10 +2,10 @@
  * Anti-entropy between regions (see anti-entropy-session.ts): fetches the records that the other region has and this region lacks.
  *
  * For each partition, one replica fetches the records and forwards them to the other local replicas, so that only one copy crosses between
- * regions. The fetching replica is the first in the partition's replica list that is up, can reach the other region, can store records, and
- * is authoritative. A replica is authoritative ("vouches") for a partition if it has lost no acknowledged write there. A replica that is
- * being rebuilt also fetches from the other region, but only after it has synced with the local replicas that rank before it. By then it
- * has little left to fetch.
+ * regions. The first eligible replica in the partition's replica list does the fetching. To be eligible, a replica must be up, able to
+ * reach the other region, able to store records, and authoritative. A replica is authoritative ("vouches") for a partition if it has lost
+ * no acknowledged write there. A replica that is being rebuilt also fetches from the other region, but only after it has synced with the
+ * local replicas that come before it in this order. By then it has little left to fetch.
  *
  * Before keys move to this region, each local replica syncs with a prepare quorum of their former home region (the region that ran their
  * consensus). This gives each replica the last versions that Paxos chose there.
@@ -119,7 +119,7 @@ export class RegionHealing {
       const up = region.ownersOf(partition).filter((owner) => regions.isUp(owner));
       const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
       if (former === undefined && !lookedFor.has(partition)) continue;
-      // To become authoritative again, this node must sync with several replicas, so prefer a replica that it still needs.
+      // To become authoritative again, this node must sync with several replicas. So prefer one of those that it has not yet synced with.
       const peer = former ?? up.find((owner) => vouching.needs(partition, owner)) ?? up[0];
       if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
@@ -161,8 +161,8 @@ export class RegionHealing {
     const { config, clock, nodeClock, observer } = nodeContext;
     const incarnation = regions.incarnationOf(peer);
     const beganAtMs = clock.monotonicNow();
-    // A comparison skips versions younger than `settleMs`. So it advances a move only if the former home region's last versions are older
-    // than that.
+    // A comparison skips versions younger than `settleMs`. So it counts towards moving keys here only if the former home region's last
+    // versions are at least that old.
     const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
     const isForHome = latestMs >= (this.#homes?.formerHomes.get(region.name) ?? Infinity);
     const session = new AntiEntropySession({

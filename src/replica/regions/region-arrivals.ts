@@ -7,7 +7,8 @@
  * some of the transaction's keys may have changed in this region.
  *
  * Write intents are not stored. An intent and its transaction record may arrive in either order, so storing the intent could make a key
- * revert to an older value. Instead, the key's value from before the transaction is stored until the resolved version arrives.
+ * revert to an older value. Instead, the key keeps its value from before the transaction until the transaction's outcome for that key
+ * arrives.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -44,8 +45,8 @@ export class RegionArrivals {
   }
 
   /**
-   * Stores records that this node has fetched, and resolves to the records that it refused. If another replica misses a record, that
-   * replica fetches it from this node later.
+   * Stores records that this node has fetched, and resolves to those that this node refused. A replica that misses a record fetches it from
+   * this node later.
    */
   async keep(fetched: readonly StoredRecord[], from: NodeId): Promise<readonly RefusedRecord[]> {
     return (await this.#store(fetched, from)).refusals;

@@ -1,6 +1,6 @@
 /**
- * The replication lag between regions. Each node reports in its heartbeats the lag of the partitions that it compares with the other region
- * (region-anti-entropy.ts). So every node knows the lag in both directions.
+ * The replication lag between regions. Each node compares some partitions with the other region (region-anti-entropy.ts), and reports their
+ * lag in its heartbeats. So every node knows the lag in both directions.
  *
  * Comparing the two regions' Merkle hashes would not measure the lag: under continuous writes, records in flight always make the hashes
  * differ.

@@ -9,26 +9,24 @@ export const regionLimits = {
    * is detected long before this timeout.
    */
   homeAnswerMsMax: 90_000,
-  /** How often a newly started node checks for its first contact with another region, while a request waits to be forwarded. */
+  /** How often a newly started node checks whether it has made contact with another region, while a request waits to be forwarded there. */
   firstContactLookMs: 50,
   /** How many times to try sending a reply while the send queue to the requester is full, and the delay between attempts. */
   homeAnswerTries: 50,
   homeAnswerPauseMs: 100,
   /** The maximum number of nodes in the home region to try for one request. A refused request is retried on the next node. */
   homeNodesTried: 3,
-  /** A missing request is considered lost once more than this many later requests have arrived from the same node. */
+  /** If more than this many later requests arrive from the same node, a missing request is considered lost. */
   homeRequestsAhead: 1_024,
   /** The maximum size of a forwarded request or reply. It allows for the largest value and its key, and still fits in one frame. */
   homeContentBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes - 1_024,
   /** The maximum total size of the forwarded requests that a node holds in memory. It allows for several requests of the maximum size. */
   homeRequestBytesMax: 256 * 1024 * 1024,
-  /** The anti-entropy interval while keys wait to move to this region. */
+  /** The pause between anti-entropy comparisons while keys are waiting to move to this region. */
   homePauseMs: 100,
   /** The maximum replication lag at which keys may be moved to a region. */
   lagMsMax: 5_000,
-  /**
-   * The minimum clock offset between two regions that is taken into account. Heartbeats measure the offset only to within about a second.
-   */
+  /** Clock offsets between two regions are ignored up to this size, because heartbeats measure them only to within about a second. */
   clocksApartMsMin: 2_000,
   /** The maximum bytes of records in flight to another region: about the bandwidth-delay product of a good link. */
   sendingBytesMax: 4 * 1024 * 1024,
