@@ -2,9 +2,9 @@
  * Checks at startup that a node is still a member of its cluster, and has the right replication factor.
  *
  * - The node may have been removed while it was down. It would then serve values that have since been overwritten or deleted, so it queries
- *   the other members first. If none replies, it starts, since the whole cluster may be starting. It also starts if a majority still lists
- *   it as a member, because a minority that removed it has split off into a separate cluster. Replies with a different cluster id are
- *   ignored.
+ *   the other members first. If none replies, the node starts, since the whole cluster may be starting. The node also starts if a majority
+ *   still lists it as a member. In that case, any members that removed it are a minority that has split off into a separate cluster.
+ *   Replies with a different cluster id are ignored.
  * - The replication factor `n` is fixed after the first membership change. A node with a different `n` would compute the wrong replicas for
  *   its keys.
  */
@@ -58,7 +58,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   ]);
   if (later === undefined || canDecide(record, (id) => isWith.has(id))) return;
   const reason = `${config.id} is no longer a member of the cluster: it was removed while it was down`;
-  // Do not record the removal on an empty disk, which may still join under this node id.
+  // Do not record the removal in an empty data directory, because a new node may still join from that directory under this node id.
   if (isUsed) await file.update((state) => ({ ...state, gone: reason }));
   throw new FormerMember(reason);
 }

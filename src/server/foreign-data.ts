@@ -1,8 +1,8 @@
 /**
  * Checks that a data directory belongs to the node that is about to start in it. Modifies nothing.
  *
- * The node repeats the check once it has locked the directory. This earlier check matters if the nodes file is wrong: without it, nodes
- * that have no data yet would still start, and bootstrap a separate cluster.
+ * The node repeats the check once it has locked the directory. This earlier check runs before any node starts, and matters if the nodes
+ * file is wrong. Without the check, nodes that have no data yet would still start, and bootstrap a separate cluster.
  */
 
 import { FileDisk } from '../platform/disk/file-disk.ts';
@@ -14,7 +14,7 @@ export async function foreignDataProblem(
   dataDirectory: string,
   config: Parameters<typeof foreignOwnerOf>[1],
 ): Promise<string | undefined> {
-  // Ignore read errors here. The node reports them itself when it starts, so they do not keep other nodes from starting.
+  // Ignore read errors here, so that they do not keep other nodes from starting. This node reports them when it starts.
   const state = await loadNodeState(new FileDisk({ root: dataDirectory })).catch(() => undefined);
   const owner = state === undefined ? undefined : foreignOwnerOf(state, config);
   return owner === undefined ? undefined : `${dataDirectory} belongs to ${owner}`;

@@ -1,7 +1,7 @@
 /**
- * Translates command lines written for the Go demo that mini-dynamo replaces, such as `--id=n1 --config=nodes.json`. They have no
- * subcommand, and their flags have one or two dashes and use underscores between words. An unsupported flag is rejected with a message that
- * names its replacement, instead of being silently ignored.
+ * Translates command lines written for the Go demo that mini-dynamo replaces, such as `--id=n1 --config=nodes.json`. Such command lines
+ * have no subcommand. Their flags start with one or two dashes, and have underscores between words. An unsupported flag is rejected with a
+ * message that names its replacement, instead of being silently ignored.
  */
 
 import { UsageFailure } from '../program/command-failure.ts';

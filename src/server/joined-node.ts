@@ -1,6 +1,6 @@
 /**
  * Joins a node to a running cluster. The node asks a member for the cluster record (the agreed membership) and the settings that all nodes
- * share, and stores both in its data directory. So it needs no nodes file, and can restart even while that member is down.
+ * share, and stores both in its data directory. So the node needs no nodes file, and can restart even while that member is down.
  *
  *   <data-dir>/joined.json    {"settings":{"clusterName":"shop","n":3,…},"needs_nodes_file":false,"record":{…}}
  *
@@ -60,8 +60,8 @@ export async function readJoined(dataDirectory: string): Promise<JoinedNode | un
 }
 
 /**
- * Reads the cluster record from the disk of a node that is in no nodes file and has no `joined.json`, such as a node restored from a
- * backup. Its shared settings have to come from a nodes file.
+ * Reads the cluster record from the data directory. This is for a node that no nodes file lists and that has no `joined.json`, such as a
+ * node restored from a backup. The shared settings must still come from a nodes file.
  */
 export async function joinedOnDisk(dataDirectory: string, id: string): Promise<JoinedNode | undefined> {
   const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
@@ -136,7 +136,7 @@ function joinedIn(answer: AnswerTo<'POST /cluster/members'>, path: string): Join
   return { settings, record: parseRecord(JSON.stringify(record)), needsNodesFile, path };
 }
 
-/** Writes `joined.json`. The node starts from the cluster record in that file until it has one in `cluster.json`. */
+/** Writes `joined.json`. The node starts from the cluster record in that file until it has stored a record in `cluster.json`. */
 export async function keepJoined(
   dataDirectory: string,
   { settings, record, needsNodesFile }: Omit<JoinedNode, 'path'>,

@@ -1,7 +1,8 @@
 /**
  * The destination of a node's log: its standard error, with support for log rotation if that is a file.
  *
- * A process can't reopen its standard error. So it determines the path of that file at startup, and `reopen` opens the same path again.
+ * A process can't reopen its standard error. So this class determines the path of that file at startup, and `reopen` opens the same path
+ * again.
  */
 
 import { closeSync, fstatSync, openSync, statSync, readlinkSync, writeSync } from 'node:fs';
@@ -52,8 +53,8 @@ function pathOfStandardError(usualPath: string): string | undefined {
     if (!open.isFile()) return undefined;
     const path = process.platform === 'linux' ? readlinkSync(`/proc/self/fd/${standardError}`) : usualPath;
     const named = statSync(path, { throwIfNoEntry: false });
-    // Use the path only if it leads to the open file. A service manager may have opened that file in a folder that this process cannot
-    // access.
+    // Use the path only if it leads to the open file. It may not: a service manager may have opened the file in a folder that this process
+    // cannot access.
     return named?.ino === open.ino && named.dev === open.dev ? path : undefined;
   } catch {
     return undefined;

@@ -36,7 +36,10 @@ export function createLogObserver(options: LogObserverOptions): Observer {
   const format = options.format === 'json' ? formatJson : formatText;
   let lostLines = 0;
 
-  /** Writes one line. If the write fails, adds `lines` to the count of lost lines. */
+  /**
+   * Writes one line. If the write fails, adds `lines` to the count of lost lines. A line that reports earlier losses passes their number,
+   * so that they are reported again.
+   */
   function write(line: Omit<Line, 'time'>, lines: number): void {
     const time = new Date(options.nowMs()).toISOString();
     const fields = { ...options.fields, ...line.fields };

@@ -1,6 +1,6 @@
 /**
- * Coordinates a batch of plain (non-Paxos) writes that arrived in one event-loop tick and have the same replicas. It starts once the writes
- * have their timestamps, and ends with the last replica's reply.
+ * Coordinates a batch of plain (non-Paxos) writes that arrived in one event-loop tick and have the same replicas. Coordination starts once
+ * the writes have their timestamps, and ends with the last replica's reply.
  *
  * The records are sent to all N replicas concurrently, in one RPC each. Each client is answered when W nodes hold its write durably
  * (DeCandia et al. 2007, §4.5, §4.6). The other RPCs continue: if a replica has not acknowledged by the deadline, another node stores a
@@ -10,8 +10,8 @@
  * A concurrent Paxos round on the key could miss a write that has only W copies, and overwrite it (write-copies.ts, and rule W2 in
  * docs/internals/consensus.md). Such a write is not "safe" yet, and its acknowledgement is delayed until more hints are stored.
  *
- * A replica that is up but overloaded must not cause a storm of hints. It gets at least the configured timeout, even if the client's
- * timeout is shorter. A late acknowledgement cancels the hint, and hints that the quorum does not need are rate-limited.
+ * A replica that is up but overloaded must not cause a storm of hints. So each RPC gets at least the configured timeout, even if the
+ * client's timeout is shorter. A late acknowledgement cancels the hint, and hints that the quorum does not need are rate-limited.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -85,8 +85,8 @@ interface AskedHolder {
   /** The replica that the hints are meant for; undefined if the node stores the writes as a replica. */
   readonly hintFor: NodeId | undefined;
   /**
-   * The quorums in which the node's acknowledgement counts. During a rebalance, a write needs W acknowledgements from the former owners and
-   * W from the new owners.
+   * The quorums in which the node's acknowledgement counts. During a rebalance there are two quorums: a write needs W acknowledgements from
+   * the former owners and W from the new owners.
    */
   readonly counts: BothCounts;
   /** The batch indexes of the writes that the node was sent. */
@@ -113,7 +113,7 @@ class CoordinatedWrites {
   /** For each write that needed a hint: all nodes that store the write or have been asked to store it. */
   #holders: Map<number, Set<NodeId>> | undefined;
   readonly #copies: WriteCopies;
-  /** Hints that this node stores. Each hint is dropped once its target replica and a quorum have the write. */
+  /** Hints that this node stores. A hint is dropped when the write has reached both the hint's target replica and a quorum of replicas. */
   #ownHints: readonly { readonly index: number; readonly owner: NodeId }[] = noHints;
   /** Writes that have W acknowledgements but are not safe yet (W2). The state is `hinted` once additional hints have been requested. */
   #unsafe: Map<number, 'waiting' | 'hinted'> | undefined;
@@ -128,11 +128,11 @@ class CoordinatedWrites {
   /** For each write that exceeds a storage limit: the error message, and how many replicas refused the write for that reason. */
   #overLimit: Map<number, { readonly message: string; readonly owners: number }> | undefined;
   /**
-   * Pairs of a write index and a pending owner (a new replica during a rebalance) whose hint counts in place of a former owner. A pending
-   * owner may stand in only once per write.
+   * During a rebalance, a hint on a pending owner (a new replica) may count toward W in place of a former owner, but only once per write.
+   * This set holds the pairs of write index and pending owner that have been counted in this way.
    */
   #standIns: Set<string> | undefined;
-  /** True once a node has reported that this node's clock is behind. Hints requested after that do not count as acknowledgements. */
+  /** True if another node has reported that this node's clock is behind. Hints requested after that do not count as acknowledgements. */
   #clockLags = false;
 
   constructor(nodeContext: NodeContext, batch: WriteBatch) {
@@ -277,7 +277,7 @@ class CoordinatedWrites {
   }
 
   /**
-   * Requests the hints that make a write safe, after a short delay, since the next reply usually makes them unnecessary. There is no delay
+   * Requests the hints that make a write safe. Waits briefly first, since the next reply usually makes the hints unnecessary. Does not wait
    * if the client's W is less than a quorum.
    */
   #secureSoon(index: number): void {
@@ -410,8 +410,8 @@ class CoordinatedWrites {
   }
 
   /**
-   * The quorums in which a hint counts if `holder` already has a copy of the write. A pending owner's copy counts only among the new
-   * owners, so its hint can still stand in for one former owner. Any other such hint does not count.
+   * The quorums in which a hint counts if `holder` already has a copy of the write. Usually there are none. The exception is a pending
+   * owner: its copy counts only among the new owners, so its hint can still stand in for one former owner.
    */
   #countsOfStandIn(index: number, owner: NodeId, holder: NodeId): BothCounts {
     const name = `${index} ${holder}`;

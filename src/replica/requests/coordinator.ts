@@ -55,8 +55,9 @@ class RequestQueue<Request extends ClientRequest<never>> {
   }
 
   /**
-   * Dequeues a request after the gate has admitted or refused one. The gate may reorder requests, but a client's last write to a key must
-   * win. So an admission applies to the client's oldest queued request for that key, and a refusal applies to the newest.
+   * Dequeues a request after admission control has admitted or refused one. Admission control may reorder requests, but a client's last
+   * write to a key must win. So an admission applies to the client's oldest queued request for that key, and a refusal applies to the
+   * newest.
    */
   take(
     { request: { client, token } }: QueuedRequest<Request>,
@@ -76,7 +77,10 @@ export interface CoordinatorOptions {
   readonly nodeContext: NodeContext;
   readonly actor: string;
   readonly groupKeys: Pick<GroupKeys, 'has'>;
-  /** Returns the handler for requests whose keys joined a key group while the requests were pending here. */
+  /**
+   * Returns the handler for key groups (sets of keys that are stored as one unit). A pending request is passed to it if the request's key
+   * joins a group.
+   */
   readonly ofGroups: () => Pick<ClientRequests, 'get' | 'put'>;
 }
 
@@ -93,7 +97,9 @@ export class Coordinator implements ClientRequests {
   readonly #reads = new RequestQueue<ReadRequest>();
   readonly #writes = new RequestQueue<WriteRequest>();
   #isBeginDue = false;
-  /** Resolves once the writes that are waiting for their timestamps have been sent. Later writes queue after them. */
+  /**
+   * Resolves once the writes that are waiting for their timestamps have been sent. Later writes wait for this promise, to stay in order.
+   */
   #unstamped: Promise<void> | undefined;
   #stopping = false;
 
@@ -323,7 +329,8 @@ export class Coordinator implements ClientRequests {
   }
 
   /**
-   * If the key has siblings (concurrent values), picks one of them as the result of an ordinary read. The record still has all siblings.
+   * If the key has siblings (concurrent values), picks one of them as the result of an ordinary read. `outcome.record` still holds them
+   * all.
    */
   #shown(outcome: ReadOutcome): ReadOutcome {
     if (outcome.kind !== 'found' || outcome.record === undefined || !holdsSiblings(outcome.record))
@@ -343,8 +350,8 @@ export class Coordinator implements ClientRequests {
       if (outcome === undefined) this.#ofGroups().put([write]);
     };
     const reserved = this.#nodeContext.nodeClock.reserve();
-    // Check for a process stall only after the clock's upper bound has been persisted, since the process may also stall during that disk
-    // write.
+    // The node persists an upper bound on the timestamps that it issues. Check for a process stall only after that disk write, since the
+    // process may also stall during it.
     const ready =
       reserved === undefined ? this.standstill.endsRead() : reserved.then(() => this.standstill.endsRead());
     if (ready === undefined && this.#unstamped === undefined) {

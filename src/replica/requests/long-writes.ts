@@ -1,9 +1,9 @@
 /**
  * A FIFO queue that limits the bytes of large writes in flight.
  *
- * A dozen concurrent large writes would fill the disk and peer queues. They would all time out, and no client could tell which writes were
- * stored. So large writes wait here before they get a timestamp, and their timeout starts when they are admitted. They may wait longer than
- * other requests, but the wait is short compared with the time to upload their values.
+ * A dozen concurrent large writes would fill the queues to the disk and to the peers. The writes would all time out, and no client could
+ * tell which of them were stored. So large writes wait here before they get a timestamp, and their timeout starts when they are admitted.
+ * They may wait longer than other requests, but the wait is short compared with the time to upload their values.
  */
 
 import { limits } from '../../core/limits.ts';

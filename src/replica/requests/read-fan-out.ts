@@ -63,8 +63,8 @@ export class ReadFanOut {
   }
 
   /**
-   * Queries `required` nodes: the first for the records, and the others for `wantOfOthers`. Occasionally queries all nodes, unless
-   * `asksFew` is set. Also probes a suspect node if a probe is due.
+   * Queries `required` nodes. The first is asked for full records, and the others for `wantOfOthers`. Occasionally queries all nodes,
+   * unless `asksFew` is set. Also probes a suspect node if a probe is due.
    */
   start(required: number, wantOfOthers: Want): void {
     const { random, suspicion, clock, hedging } = this.#nodeContext;

@@ -76,7 +76,7 @@ class ReconciledRead {
   #heard = 0;
   #expired = false;
   #hasMetPromise = false;
-  /** True once a replica has refused a write-back as stale. */
+  /** True if a replica has refused a write-back as stale. */
   #hasPast = false;
   #settled = false;
   #wake: () => void = () => undefined;
@@ -106,12 +106,12 @@ class ReconciledRead {
    * Resolves to the read's outcome, or to a reason to retry:
    *
    * - `promised`: a replica refused the write-back because it has promised a higher ballot.
-   * - `past`: a replica refused a version as stale, and too few replies remain once the replies with that version are discarded.
+   * - `past`: a replica refused a version as stale, so the replies with that version were discarded, and too few replies remain.
    */
   async run(): Promise<ReadOutcome | 'promised' | 'past'> {
     const { r, holders } = this.#question;
-    // During a rebalance, query all nodes. The read needs a quorum of both the former and the new owners, which the first R nodes rarely
-    // provide.
+    // During a rebalance, query all nodes. The read needs a quorum of the former owners and a quorum of the new owners, and the first R
+    // nodes rarely provide both.
     this.#fanOut.start(holders.isMoving ? Number.POSITIVE_INFINITY : r, 'records');
     const outcome = await this.#resolveQuorum();
     this.#settled = true;
@@ -181,7 +181,7 @@ class ReconciledRead {
     let waiting = laggards.length;
     let isPast = false;
     observer.count('reads.written-back');
-    // To store a large value, a lagging replica may first have to fetch most of it, so query another replica in the meantime.
+    // A lagging replica may have to fetch most of a large value before it can store the value, so query another replica in the meantime.
     if (record.isTree) this.#fanOut.askNext();
     sendRecords(this.#nodeContext, {
       run: runOf([record], checksum),
@@ -206,8 +206,8 @@ class ReconciledRead {
     }
     if (this.#tally.agreeing >= this.#tally.required) return true;
     if (this.#expired || this.#hasMetPromise) return false;
-    // Try again if another node has replied in the meantime. It may already hold this version or a newer one; if not, it gets the next
-    // write-back.
+    // Try again if another node has replied in the meantime. That node may already hold this version or a newer one. If it does not, it
+    // gets the next write-back.
     if (this.#heard > heard) return true;
     this.#fanOut.askNext();
     // Give up only if no node is left to query and no reply is outstanding.

@@ -3,8 +3,9 @@
  * versions.
  *
  * This node "vouches" for a result if the result is authoritative. That is the case if the node owns the key's partition and has lost no
- * acknowledged write in it, or if the node stores a hint for the key. A record that the node does not vouch for is still returned, but is
- * marked as unsure. A fingerprint that it does not vouch for is withheld, and the coordinator then requests the record.
+ * acknowledged write in it, or if the node stores a hint for the key. If the node does not vouch for a record, it still returns the record,
+ * but marks it as unsure. If it does not vouch for a fingerprint, it withholds the fingerprint, and the coordinator then requests the
+ * record.
  */
 
 import { copyShort } from '../../core/bytes.ts';
@@ -24,7 +25,7 @@ export interface ReplicaReadsOptions {
   readonly store: Pick<Store, 'get' | 'fingerprints' | 'findHinted' | 'cutoffFor'>;
   readonly partitions: number;
   readonly owns: (partition: number) => boolean;
-  /** True if this node still has every write that it acknowledged in the given partition, which it must own. */
+  /** True if this node still has every write that it acknowledged in the partition. Called only for partitions that this node owns. */
   readonly vouchesFor: (partition: number) => boolean;
   /** Called with the error of each failed read. */
   readonly onRefused: (error: unknown) => void;
@@ -83,8 +84,8 @@ export class ReplicaReads {
 
   /** The fingerprints for a list of tokens, each given as two 32-bit words. Never throws or rejects. */
   fingerprints(tokens: readonly number[]): MaybePromise<Fingerprints> {
-    // Check authority before reading the store. If the node became authoritative during the read, the result could still be from before
-    // that point.
+    // Decide what this node vouches for before reading the store. Otherwise the node could become authoritative during the read, and vouch
+    // for a result that it had read earlier.
     const isVouched = this.#vouchedAmong(tokens);
     const held = this.#options.store.fingerprints(tokens);
     if (!(held instanceof Promise)) return onlyVouched(held, isVouched);
@@ -156,14 +157,15 @@ function onlyVouched(held: Fingerprints, isVouched: readonly boolean[] | undefin
 }
 
 /**
- * The maximum length of a key that is copied into a reusable buffer. Copying a longer key costs as much as creating a `Uint8Array` view of
- * it.
+ * The maximum length of a key that is copied into a reusable buffer. For a longer key, copying is no cheaper than creating a `Uint8Array`
+ * view.
  */
 const lentBytesMax = 64;
 
 /**
- * Reusable buffers for passing keys to the store, which does not retain them. They avoid creating a `Uint8Array` view of each key, which
- * costs more than the in-memory lookup itself. Keys have few distinct lengths, so there is one buffer for each length.
+ * Reusable buffers for passing keys to the store, which does not retain the keys. Without these buffers, each key would need a `Uint8Array`
+ * view, and creating one costs more than the in-memory lookup itself. Keys have few distinct lengths, so there is one buffer for each
+ * length.
  */
 class KeyScratch {
   readonly #byLength: (Uint8Array | undefined)[] = [];

@@ -1,8 +1,8 @@
 /**
  * Batches keys that go to the same nodes, so that they share RPCs, and caches their routes.
  *
- * The route of a read depends on its key's partition, and on which nodes are up and fast. Node states rarely change, so each partition's
- * route is cached until they do. A write goes to all replicas, up or down.
+ * The route of a read depends on its key's partition, and on which nodes are up and fast. Each partition's route is cached until a node's
+ * state changes, which is rare. A write goes to all replicas, whether they are up or down.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -18,7 +18,10 @@ import { planRead } from './routing.ts';
 /** Destructured once, because these limits are checked for every key. */
 const { keysAtOnceMax } = limits;
 const { keysAtOnceBytesMax } = replicaLimits;
-/** Routes are cached for at most this many views. A view is the state of all members: whether each is down, or else its speed rank. */
+/**
+ * Routes are cached for at most this many views. A view holds the state of every member: either "down" or a rank that says how responsive
+ * the member is.
+ */
 const viewsMax = 32;
 
 /** The nodes to query for one or more partitions. Partitions with equal routes share one object, until a node's state changes. */
@@ -178,8 +181,8 @@ function askingOrder({ before, after }: Holders): readonly NodeId[] {
 }
 
 /**
- * Lowers the rank of an owner that is losing the partition in a rebalance, even if that owner is this node. Its reply does not count toward
- * the quorum of the new owners, so the read would have to query all the new owners too.
+ * Lowers the rank of an owner that is losing the partition in a rebalance, even if that owner is this node. That owner's reply does not
+ * count toward the quorum of the new owners, so a read that queried it would have to query all the new owners too.
  */
 function rankIn({ after }: Holders, node: NodeId, rank: PeerRank): PeerRank {
   return after.includes(node) || rank === 2 ? rank : 1;

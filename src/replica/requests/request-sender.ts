@@ -2,7 +2,7 @@
  * Sends admitted requests to the replicas of their keys. Requests with the same replicas are coordinated as a batch, and share one RPC to
  * each peer.
  *
- * Each write gets a version id ("dot") that is later than the client's causal context and than every version that this node has seen. A
+ * Each write gets a version id ("dot") that is later than both the client's causal context and every version that this node has seen. A
  * write that is refused before it gets its id was not applied anywhere.
  *
  * Replicas refuse a plain (non-Paxos) write to a key whose current version was written through Paxos. If this node holds such a version, it
@@ -14,8 +14,8 @@
  * If a key's home region (the region that executes its writes) changes while a write is in flight, the write waits for the move to finish.
  * It restarts only if this region is the new home region.
  *
- * A key may join a newly created key group while a request for it is waiting. The request then has no effect here, and is passed to the
- * group.
+ * A key group is a set of keys that are stored and updated as one unit. A key may join a new group while a request for the key is waiting.
+ * The request then has no effect here, and is passed to the group.
  */
 
 import type { Holders } from '../../core/quorum.ts';
@@ -175,8 +175,8 @@ export class RequestSender {
   }
 
   /**
-   * Whether a write goes straight to a Paxos round, because this node holds a Paxos-written version of its key. False for writes that the
-   * plain write path refuses or treats specially.
+   * Whether a write goes straight to a Paxos round, because this node holds a Paxos-written version of its key. Always false if the plain
+   * write path would refuse the write or treat it specially.
    */
   #needsRound(write: WriteRequest): boolean {
     const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
@@ -340,8 +340,8 @@ export class RequestSender {
 
   /**
    * Allocates consecutive version ids for the writes, later than every timestamp that this node has seen, and returns the first id. Returns
-   * a refusal if the clock has reached its upper bound. An imported version (`writtenAs`) gets an id in the past, unless its original time
-   * is in the future.
+   * a refusal if the timestamps would be so far ahead that most members would reject them. An imported version (`writtenAs`) gets an id in
+   * the past, unless its original time is in the future.
    */
   #mintDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;

@@ -53,7 +53,7 @@ export function nextFallback(
 }
 
 /**
- * The nodes to query for a read, at most N, in order of preference. The coordinator is first if it is a replica and has the best rank. Then
+ * The nodes to query for a read, at most N, in order of preference. The coordinator is first if it is a replica and its `rank` is 0. Then
  * come the other live replicas, fastest first, and then fallbacks (which may hold hints) in place of replicas that are down. Nodes that are
  * suspected to be down are moved to the end.
  */

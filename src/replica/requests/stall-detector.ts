@@ -5,8 +5,8 @@
  * in the socket buffers, each followed by an EOF. If those requests ran immediately, they would get current timestamps and overwrite newer
  * values.
  *
- * So for some seconds after a stall, each write waits a few event-loop ticks, which is enough to read a pending EOF on its connection. The
- * delay applies for seconds because only one new connection is accepted per tick, so old requests may surface well after the stall. If a
+ * So for some seconds after a stall, each write waits a few event-loop ticks, which is enough to read a pending EOF on its connection. That
+ * period lasts seconds because only one new connection is accepted per tick, so old requests may surface well after the stall. If a
  * frontend knows that a request was sent after the stall, the request runs even if its client has disconnected.
  */
 
@@ -22,7 +22,7 @@ const standstillMsMin = 250;
 const readWithinMs = 50;
 /** The number of event-loop ticks between reading a request and reading the EOF that follows it, plus one as a margin. */
 const readWithinTurns = 3;
-/** How long after a stall writes are delayed. */
+/** The length of the period after a stall during which writes are delayed. */
 const suspiciousMs = 5_000;
 
 export class Standstill {
@@ -48,8 +48,8 @@ export class Standstill {
   }
 
   /**
-   * Returns a promise that resolves once any EOFs that follow the requests received so far have been read. Returns undefined if this
-   * process has not stalled recently. Call it before giving a request its timestamp.
+   * Returns a promise that resolves once this process has read any pending EOFs on the connections that have sent requests. Returns
+   * undefined if this process has not stalled recently. Call it before giving a request its timestamp.
    */
   endsRead(): Promise<void> | undefined {
     this.#look();

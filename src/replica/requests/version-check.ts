@@ -68,8 +68,8 @@ export const tooLate: Refusal = {
 };
 
 /**
- * Returns a refusal for a write if the key's home region (the region that executes its writes) is another region or is changing. Returns
- * undefined if the write may run here.
+ * Checks a write against its key's home region (the region that executes the key's writes). Returns a refusal if the home is another
+ * region, or is changing. Returns undefined if the write may run here.
  */
 export function problemWithHome(home: Home | undefined): Refusal | undefined {
   if (home?.kind === 'away') {

@@ -1,6 +1,6 @@
 /**
- * Tracks which nodes hold the plain (non-Paxos) writes of one batch, and whether a Paxos round could still overwrite them with an older
- * value (rule W2 in docs/internals/consensus.md).
+ * Tracks which nodes hold the plain (non-Paxos) writes of one batch, and whether a Paxos round could still overwrite those writes with an
+ * older value (rule W2 in docs/internals/consensus.md).
  *
  * A Paxos round that misses a write rewrites the older value under a higher ballot, and repair then overwrites the write. So a write is
  * safe in only two cases:
@@ -49,7 +49,7 @@ export class WriteCopies {
     return fewestOwners(this.#holders, (owner) => this.isAt(index, owner)) >= this.#quorum;
   }
 
-  /** Whether the write is safe from being overwritten by a Paxos round that misses it. Call this only once W nodes hold the write. */
+  /** Whether the write would survive a Paxos round that misses it. Call this only after W nodes have stored the write. */
   isSafe(index: number): boolean {
     const hints = this.#hintHolders?.get(index)?.size ?? 0;
     // If there are no hints, all W nodes that hold the write are replicas.
@@ -57,9 +57,9 @@ export class WriteCopies {
   }
 
   /**
-   * The additional hints that are needed to make a write safe once W nodes hold it. The coordinator is chosen first to store a hint, since
-   * that needs no round trip. Each hint is addressed to a replica that already has the write. Because that replica is up, the hint is
-   * replayed as soon as a quorum is reachable.
+   * Returns the additional hints that would make a write safe. W nodes must already hold the write. The coordinator is the first choice to
+   * store a hint, since that needs no round trip. Each hint is addressed to a replica that already has the write. Because that replica is
+   * up, the hint is replayed as soon as a quorum is reachable.
    */
   missingHints(
     index: number,

@@ -1,7 +1,7 @@
 /**
- * Delays a write that goes straight to Paxos until the earlier plain (non-Paxos) writes to its key have finished (rule W6 in
- * docs/internals/consensus.md). Replicas may refuse those earlier writes. They would then be retried as Paxos rounds, and overwrite the
- * later write. The delay ensures that the last of a client's pipelined writes to a key wins.
+ * Makes a Paxos write wait until the earlier plain (non-Paxos) writes to its key have finished (rule W6 in docs/internals/consensus.md). If
+ * replicas refuse an earlier write, it is retried as a Paxos round, which could otherwise overwrite the later write. The delay ensures that
+ * the last of a client's pipelined writes to a key wins.
  *
  * Keys are tracked in a fixed-size table, indexed by the low bits of their tokens. A collision only delays a write.
  */

@@ -2,10 +2,11 @@
  * Remembers when this node last wrote each key that keeps siblings (concurrent values). The node's next write to the key can then declare
  * that the node did not write the key in between, which keeps causal contexts small (core/siblings/seen.ts).
  *
- * Keys are hashed into shared slots, and a slot holds the time of the latest write to any of its keys. That time is never earlier than a
- * given key's last write, so no write is missed. If it is later, the only cost is one more time range in the causal context. This affects
- * about one in `siblingWriteSlots` of the node's writes, regardless of the number of keys. The slots are cleared by a restart. They are
- * also cleared when such a key gets an ordinary last-write-wins write, since those writes are not recorded here.
+ * Keys are hashed into shared slots, and a slot holds the time of the latest write to any of its keys. A slot's time is never earlier than
+ * the last write to one of its keys, so no write is missed. If the slot's time is later, the only cost is one more time range in the causal
+ * context. This affects about one in `siblingWriteSlots` of the node's writes, regardless of the number of keys. The slots are cleared by a
+ * restart. They are also cleared when a key that keeps siblings gets an ordinary last-write-wins write, since those writes are not recorded
+ * here.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
@@ -30,8 +31,8 @@ export class LastWrites {
   }
 
   /**
-   * Records a write. Returns a time after which this node did not write the key until this write, or undefined if no such time is known.
-   * The timestamps of successive calls must increase.
+   * Records a write. Returns a time since which this node has made no other write to the key, or undefined if no such time is known. The
+   * timestamps of successive calls must increase.
    */
   note(key: Uint8Array, { wallMs, counter }: HlcTime): HlcTime | undefined {
     const times = (this.#times ??= new Uint8Array(this.#slots * slotBytes));

@@ -40,7 +40,9 @@ export class SiblingRequests implements SiblingsApi {
   readonly #checksum: Checksum;
   readonly #valueBytesMax: number;
   readonly #lastWrites = new LastWrites();
-  /** The value of `SiblingKeys.plainTimes` for which `#lastWrites` is valid. */
+  /**
+   * The value of the invalidation counter `SiblingKeys.plainTimes` at the last write. `#lastWrites` is cleared when the counter changes.
+   */
   #plainTimes = 0;
 
   constructor(options: {
@@ -99,7 +101,7 @@ export class SiblingRequests implements SiblingsApi {
     return seen ?? { kind: 'refused', code: 'BAD_REQUEST', message };
   }
 
-  /** Records a write in `LastWrites`, and returns the result of `LastWrites.note`. */
+  /** Records a write. Returns a time since which this node has made no other write to the key, or undefined if no such time is known. */
   #noteWrite(key: Uint8Array, time: HlcTime): HlcTime | undefined {
     const { plainTimes } = this.keys;
     if (this.#plainTimes !== plainTimes) this.#lastWrites.forget();

@@ -9,7 +9,7 @@ export type SiblingsOutcome =
       readonly kind: 'found';
       /** The unexpired siblings, oldest first. Never empty. */
       readonly siblings: readonly Sibling[];
-      /** The causal context. A write that sends it back replaces exactly these siblings. */
+      /** The causal context. A write that includes this context replaces exactly these siblings. */
       readonly context: string;
       /**
        * True if the only sibling is a large collection that was written before siblings were enabled for the key. Only an ordinary read

@@ -1,7 +1,7 @@
 /**
  * Briefly blocks writes to this node's replicas of the ledgers, the internal keys that store transaction records. While the ledgers are
- * frozen on all nodes, no transaction commits and no transaction record is removed. So if the backups of all nodes finish during the
- * freeze, they contain the same transactions.
+ * frozen on all nodes, no transaction commits and no transaction record is removed. So if every node finishes its backup during the freeze,
+ * all the backups contain the same transactions.
  */
 
 import type { Clock } from '../../ports/clock.ts';
@@ -36,8 +36,8 @@ export class LedgerFreeze {
   }
 
   /**
-   * Freezes the ledgers, and resolves once no ledger write is in flight. The returned function lifts the freeze, and returns false if the
-   * freeze had already expired after `msMax`.
+   * Freezes the ledgers for at most `msMax`. Once no ledger write is in flight, resolves to a function that lifts the freeze. That function
+   * returns false if the freeze had already expired.
    */
   async begin(clock: Pick<Clock, 'startTimer'>, msMax: number): Promise<() => boolean> {
     while (this.#frozen !== undefined) await this.#frozen;

@@ -1,12 +1,12 @@
 /**
  * Resolves reads that find a write intent (core/record/write-intent.ts). An intent holds the key's value before and after its transaction:
- * the before image and the after image. The transaction record determines which image is returned (T6 in docs/internals/consensus.md). It
- * is stored under an internal key called a ledger. A read never waits for the transaction.
+ * the before image and the after image. The transaction record determines which image is returned (T6 in docs/internals/consensus.md). That
+ * record is stored under an internal key called a ledger. A read never waits for the transaction.
  *
  * 1. If the transaction record says committed, return the after image.
- * 2. Otherwise read the key again. The transaction may have committed so long ago that its record was removed, in which case a majority of
- *    replicas hold a later version of the key. This applies even if the record says aborted, because a slow node may add an abort record
- *    after the commit record was removed.
+ * 2. Otherwise read the key again. The transaction may have committed so long ago that its record was removed. A majority of replicas then
+ *    hold a later version of the key. Read again even if the record says aborted, because a slow node may add an abort record after the
+ *    commit record was removed.
  * 3. If the second read also finds an intent, return the before image of that intent. That image was the key's value at some time between
  *    the two reads.
  */

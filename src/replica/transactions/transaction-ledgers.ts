@@ -63,7 +63,7 @@ export interface TransactionLedgersOptions {
 export interface Transaction {
   readonly dot: Dot;
   readonly ledger: Uint8Array;
-  /** The keys of the records that the transaction reads or writes. */
+  /** The storage keys that the transaction reads or writes. */
   readonly keys: readonly Uint8Array[];
 }
 
@@ -86,7 +86,10 @@ interface SharedChange {
 
 export class TransactionLedgers {
   readonly #options: TransactionLedgersOptions;
-  /** The transaction states by dot (the transaction's ballot, which serves as its id). Aborted transactions are remembered for a while. */
+  /**
+   * The state of each transaction, by dot. A dot is the transaction's Paxos ballot, which serves as its id. Aborted transactions are
+   * remembered for a while.
+   */
   readonly #states = new Map<string, TransactionState>();
   /** Ledgers for which a cleanup is scheduled. */
   readonly #cleaning = new Set<string>();
@@ -199,8 +202,8 @@ export class TransactionLedgers {
   }
 
   /**
-   * Resolves an intent without reading the ledger. Returns its before or after image, with the intent's version id. Returns undefined
-   * unless this node coordinated the transaction and knows its outcome.
+   * Resolves an intent without reading the ledger. Returns the value from before or after the transaction, with the intent's version id.
+   * Returns undefined unless this node coordinated the transaction and knows its outcome.
    */
   known(intent: StoredRecord): StoredRecord | undefined {
     const { dot } = intent.version;
@@ -217,8 +220,8 @@ export class TransactionLedgers {
   }
 
   /**
-   * Decides whether the before or the after image of an intent applies (T3). Aborts the transaction if it has not committed within the
-   * grace period. Returns undefined if the ledger is unavailable.
+   * Decides whether an intent resolves to the value from before or after its transaction (T3). Aborts the transaction if it has not
+   * committed within the grace period. Returns undefined if the ledger is unavailable.
    */
   async resolve(intent: StoredRecord): Promise<Resolution | undefined> {
     const { ledger } = decodeIntent(intent);
