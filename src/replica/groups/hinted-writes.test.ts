@@ -13,8 +13,10 @@ import {
   type Stage,
   type StageOptions,
 } from '../../../test/support/replica/stage-harness-contract.ts';
+import { crc32 } from '../../core/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
+import { encodeRecord } from '../../core/record/record.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
@@ -196,17 +198,18 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.settled(), 'missing');
     }));
 
-  test('leaves no copy for scans to list if it loses, while a member is down', () =>
-    play(async (key) => {
+  test('leaves no copy for scans to list if it loses', () =>
+    play(async (key, { cluster }) => {
       const [a] = key.replicas;
       await hintThenGroup(key, 'new');
       await key.write(a, undefined);
-      kill(key.other(1));
-      await key.split();
-      await key.split();
-      assert.equal(await apiOf(a).get({ key: key.key }).then(textOf), 'missing');
-      const outside = await a.store?.get(key.key, tokenOf(key.key));
-      assert.equal(outside?.tombstone, true);
+      cluster.network.heal();
+      const isReplayed = (): boolean => key.others.some((node) => hintsAt(node) === 0);
+      assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
+      const copies = await Promise.all(
+        key.replicas.map(async ({ store }) => await store?.get(key.key, tokenOf(key.key))),
+      );
+      assert.ok(copies.filter((copy) => copy?.tombstone === true).length >= 2);
     }));
 });
 
@@ -278,21 +281,33 @@ describe('a hinted write of the key with the name of a new group', () => {
       }));
   }
 
-  for (const coordinator of [0, 2] as const) {
-    test(`does not replace the group if a replica that was cut off stores it: updates at replica ${coordinator}`, () =>
-      play(async (key) => {
-        const [a, b, c] = key.replicas;
-        const cutOff = [c, key.other(0)];
-        await key.split(cutOff);
-        await defineGroup(key, 'session', cutOff);
+  test('does not replace the group if a replica that was cut off stores it', () =>
+    play(async (key) => {
+      const [a, b, c] = key.replicas;
+      const cutOff = [c, key.other(0)];
+      await key.split(cutOff);
+      await defineGroup(key, 'session', cutOff);
+      await key.write(a, 'other', { key: bytes('session2') });
+      await key.write(c, 'new');
+      // Every quorum now includes the replica `c`.
+      await key.split([b, key.other(0)]);
+      assert.equal(await key.settled(), 'new');
+      assert.equal(await textAt(a, 'session2'), 'other');
+    }));
+
+  test('is not the base of a fast-path update at a replica that lacks the group', () =>
+    play(
+      async (key) => {
+        const [a, , c] = key.replicas;
+        await defineGroup(key, 'session', []);
+        await key.split([c]);
         await key.write(a, 'other', { key: bytes('session2') });
-        await key.write(c, 'new');
-        // Only the replicas `a` and `c` have the group's record now, and nothing else repairs it first.
-        const away = [b, key.other(0)];
-        await key.split(away);
-        await key.write(key.replicas[coordinator], 'third', { key: bytes('session3') });
-        assert.equal(await key.settled(), 'new');
-        assert.deepEqual([await textAt(a, 'session2'), await textAt(a, 'session3')], ['other', 'third']);
-      }));
-  }
+        const dot = { wallMs: apiOf(a).wallNow(), counter: 0, actor: 'n9.x' };
+        await c.store?.merge(encodeRecord({ key: key.key, dot, value: bytes('new') }, crc32));
+        await key.split([a, c]);
+        await key.write(c, 'third', { key: bytes('session3') });
+        assert.equal(await textAt(a, 'session2'), 'other');
+      },
+      { antiEntropy: false },
+    ));
 });
