@@ -195,7 +195,7 @@ describe('a missing segment', () => {
       const held = await countHeld(store, records);
       assert.ok(held > 0 && held < records.length);
       assert.equal(store.status().doubt, 'damaged', `segment ${position}`);
-      assert.match(store.status().quarantined[0]?.reason ?? '', /entries before it are missing/);
+      assert.match(store.status().quarantined[0]?.reason ?? '', /entries are missing before this segment/);
     }
   });
 

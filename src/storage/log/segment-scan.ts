@@ -5,8 +5,8 @@
  * count of entries appended before a given point.
  *
  * A batch is valid if its mark, sequence and checksum are correct. After an invalid batch, the scan searches for the next valid batch and
- * reports the bytes in between as corrupt. Entries in that range are still recovered if their own checksum is correct. The exception is a
- * recycled file, where they could be left over from the file's previous segment.
+ * reports the bytes in between as corrupt. Entries in that range are still recovered if their own checksum is correct. In a recycled file
+ * they are not recovered, because they could be left over from the segment that previously used the file.
  *
  * Bytes after the last valid batch are normally a torn tail, from a write that was never acknowledged. They are treated as corruption if a
  * later segment shows that they may have been acknowledged.

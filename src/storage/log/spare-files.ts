@@ -5,9 +5,9 @@
  * overwrite flushes only the data. PostgreSQL and RocksDB recycle their log files for the same reason
  * (docs/decisions/0035-syncs-without-growth.md).
  *
- * A recycled file still has old content after the new batches and, after a power loss, possibly between them. So the file is renamed to a
- * segment name only once its new header is durable. The header contains a new random number (the batch mark) that starts every new batch,
- * so a scan can distinguish new batches from old ones.
+ * In a recycled file, the new batches are followed by old content. After a power loss, there may also be old content between them. So the
+ * file is renamed to a segment name only once its new header is durable. The header contains a new random number (the batch mark) that
+ * starts every new batch, so a scan can distinguish new batches from old ones.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -68,7 +68,8 @@ export class SpareFiles {
       if (isWanted && (await this.#rename(segment.path))) kept.push(segment.path + suffix);
       else await disk.remove(segment.path);
     }
-    // The rename must be durable before the file is overwritten, or a power loss could restore the old name on the new content.
+    // The rename must be durable before the file is overwritten. Otherwise, after a power loss, the file could have its old name but the
+    // new content.
     if (segments.length > 0) await disk.syncDirectory(logDirectory);
     this.#paths.push(...kept);
   }
@@ -121,8 +122,8 @@ export class SpareFiles {
   }
 
   /**
-   * Renames a segment file to a spare file; false if that fails. If an earlier attempt has already renamed the file, the spare is found at
-   * the next startup.
+   * Renames a segment file to a spare file. Returns false if the rename fails. If it fails because an earlier attempt already renamed the
+   * file, the spare file is found at the next startup.
    */
   async #rename(path: string): Promise<boolean> {
     try {

@@ -1,13 +1,14 @@
 /**
  * `cluster.json`: the cluster state that a node must remember across restarts.
  *
- * The cluster record is the versioned membership and settings on which the members agree by Paxos. A node "vouches" for a partition if it
- * has lost no acknowledged write there, so that its "not found" is authoritative. The file holds:
+ * The cluster record holds the membership and the settings. It is versioned, and the members agree on each version by Paxos. A node
+ * "vouches" for a partition if it has lost no acknowledged write there, so that its "not found" replies are authoritative. The file holds:
  *
- * - The latest agreed cluster record. While the membership still follows the nodes file, the record is stored without its members (`head`).
+ * - The latest agreed cluster record. As long as the nodes file defines the membership, the record is stored without its members (`head`).
  * - The node's Paxos vote on the next record. If a vote were lost, two different records could be chosen for the same version.
- * - The partitions for which the node vouches, provided that its store has lost no data. When ownership changes, the node gets new
- *   partitions whose data is still on other nodes. It must not vouch for them until it has fetched that data, even across a restart.
+ * - The partitions for which the node vouches, provided that its store has lost no data. After a membership change, the node may own new
+ *   partitions whose data is still on other nodes. It must not vouch for those partitions until it has fetched that data, even across a
+ *   restart.
  * - Whether the node has left the cluster. If so, it must not start again on this disk, which lacks all later writes.
  *
  * These fields are updated atomically, since the cluster record determines the partitions for which the node vouches.
@@ -51,9 +52,9 @@ const clusterFile: SealedFile = {
 
 export interface ClusterState {
   readonly vouched: ReadonlySet<number>;
-  /** The cluster record; undefined while the membership still follows the nodes file. */
+  /** The cluster record; undefined as long as the nodes file defines the membership. */
   readonly record?: ClusterRecord | undefined;
-  /** The cluster record without its members, stored instead of `record` while the membership still follows the nodes file. */
+  /** The cluster record without its members. It is stored instead of `record` as long as the nodes file defines the membership. */
   readonly head?: RecordHead | undefined;
   readonly vote?: Vote | undefined;
   /** The reason why this node is no longer a member; undefined while it is a member. */
@@ -140,8 +141,8 @@ export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'h
 }
 
 /**
- * The file format is the highest compatibility level that the node uses or has voted for. This prevents a release that does not support the
- * level from starting.
+ * The file format is the highest compatibility level that the node uses or has voted for. A release that does not support that level then
+ * refuses to start.
  */
 function formatOf({ record, head, vote }: ClusterState): number {
   const levels = [record, head, vote?.accepted?.record].map((part) => part?.level ?? firstLevel);

@@ -1,12 +1,12 @@
 /**
- * `known-peers.json`: the latest known incarnation (`life`) of every other member, and the last known length of its log. A node uses them
- * to detect a peer that restarts on an empty disk or on an old copy of its disk.
+ * `known-peers.json`: the latest known incarnation (`life`) and log length of every other member. A node's incarnation increases each time
+ * it starts. This file lets a node detect a peer that restarts on an empty disk or on an old copy of its disk.
  *
- * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `remember` before the first frame.
- * A peer acknowledges a write only over such a connection, or after other nodes have acknowledged it. So a node that relies on an
- * acknowledgement remembers the incarnation that sent it, even after a crash, and notices if the peer returns with a disk that predates
- * that incarnation. If incarnations were saved in the background, both nodes could lose power before the save, and the peer's old disk
- * would go unnoticed.
+ * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `remember` before the first frame. A
+ * peer acknowledges a write only over such a connection, or after other nodes have acknowledged it. So a node that relies on an
+ * acknowledgement remembers which incarnation of the peer sent it, even after a crash. If the peer returns with a disk from before that
+ * incarnation, the node notices. If incarnations were saved in the background, both nodes could lose power before the save, and the peer's
+ * old disk would go unnoticed.
  *
  * This costs one small file write each time a peer starts, outside the request path. A connection is not delayed if the incarnation is
  * already saved. If the file can't be written, the connection still opens and a warning is logged, because a full local disk must not
@@ -14,14 +14,14 @@
  *
  * A peer's log length changes constantly, so the latest value is held in memory and saved in the background, at most once every
  * `knownPeersSaveMs`. The in-memory value is used immediately: the peer reports only durable lengths, so a shorter log proves a rollback.
- * If this node crashes, it forgets the last few seconds of growth. It may then accept a copy of the peer's disk that is out of date by at
- * most those few seconds.
+ * If this node crashes, it forgets how much the peer's log grew in the last few seconds. The node may then accept a copy of the peer's disk
+ * that is out of date by at most those few seconds.
  *
  * A node that was removed from the nodes file misses all later writes, including deletes. So it is marked as removed, by recording a log
  * length greater than that of any real log. If it is added again, it is treated like a node with a rolled-back disk, and must resync under
  * a new writer id (actor).
  *
- * If this file is corrupt, the node logs an error and resets it. The only consequence is that a rolled-back disk may go undetected.
+ * If this file is corrupt, the node resets the file and logs an error. The only consequence is that a rolled-back disk may go undetected.
  *
  *   {"format":2,"crc":"<8 hex digits>","peers":[["n2",7,523897276,"k3f9xa",0,81233],…]}
  *
@@ -98,7 +98,7 @@ export class KnownPeers {
 
   /**
    * Marks former members as removed, and returns whether any were newly marked. Keeps at most `limits.membersMax` former members,
-   * discarding the oldest. The change is persisted by the next save; if the node restarts before then, `open` marks them again.
+   * discarding the oldest. The next save persists the change. If the node restarts before then, `open` marks the former members again.
    */
   setMembers(members: readonly NodeId[]): boolean {
     const gone = [...this.#newest].filter(([id]) => !members.includes(id));

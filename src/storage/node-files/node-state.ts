@@ -1,10 +1,10 @@
 /**
  * `node-state.json`: a small file with the identity and clock state that a node needs before it contacts its peers.
  *
- * The file binds the data directory to one node of one cluster. It also holds the values that must never go backwards: the incarnation and
- * the upper bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the directory), so a
- * crash leaves either the old or the new content. A corrupt file is an error and is never treated as a first start, because a node that has
- * lost its identity could issue the same version id twice.
+ * The file binds the data directory to one node of one cluster. It also holds the values that must never decrease: the incarnation (the
+ * number of starts) and the upper bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the
+ * directory), so a crash leaves either the old or the new content. A corrupt file is an error and is never treated as a first start,
+ * because a node that has lost its identity could issue the same version id twice.
  *
  * The format is `{"format":1,"crc":"<8 hex digits>","state":{…}}`; see sealed-file.ts.
  */
@@ -26,11 +26,11 @@ export interface NodeState {
    * writes.
    */
   readonly generation: string;
-  /** The incarnation with which this generation began, if it replaced an earlier generation; otherwise 0. */
+  /** The first incarnation of this generation, if the generation replaced an earlier one; otherwise 0. */
   readonly generationSince: number;
   /** The number of times that the node has started with this data directory. */
   readonly incarnation: number;
-  /** An upper bound on every time that the node's clock has issued. After a restart, the clock resumes from this time. */
+  /** An upper bound on all timestamps that the node's clock has issued. After a restart, the clock resumes from this time. */
   readonly clockBoundWallMs: number;
   /** An upper bound on the Paxos ballots that were promised only in memory (see `Store.promise`); 0 if there were none. */
   readonly promisedUntilWallMs: number;
@@ -75,8 +75,8 @@ export function newGeneration(random: Random): string {
 }
 
 /**
- * Starts a new generation from the next incarnation on, so that peers stop comparing this node's log length with that of the previous
- * generation.
+ * Starts a new generation, which takes effect with the next incarnation. Peers then stop comparing this node's log length with the length
+ * that they recorded for the previous generation.
  */
 export async function beginGeneration(disk: Disk, random: Random): Promise<void> {
   const state = await loadNodeState(disk);
@@ -95,8 +95,8 @@ function parseState(content: string): NodeState {
 }
 
 /**
- * Serialises the state. compat(0.1.0): that release computes the checksum over the fields in this order, so the order is fixed, and
- * optional fields are omitted while they are 0.
+ * Serialises the state. compat(0.1.0): that release computes the checksum over the fields in this order. The order must therefore not
+ * change, and optional fields are omitted if they are 0.
  */
 function stateText(state: NodeState): string {
   return JSON.stringify({

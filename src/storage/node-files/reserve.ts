@@ -4,7 +4,7 @@
  *
  * If a write to an essential file fails because the disk is full, the reserve is deleted and the write is retried. Replacing a file frees
  * its old blocks, so the reserve can usually be re-created afterwards. But the log may use up that space first, for example if the node
- * crashes before re-creating the reserve. The next write then borrows space from the log's separate reserve.
+ * crashes before re-creating the reserve. The next write to an essential file then borrows space from the log's separate reserve.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -14,7 +14,8 @@ import { storageLimits } from '../storage-limits.ts';
 
 const reservePath = 'reserve';
 /**
- * Bytes first borrowed from the log's reserve; doubled on each retry. It is small because the log needs its reserve to reclaim disk space.
+ * The number of bytes borrowed from the log's reserve on the first attempt. Each retry doubles the amount. It starts small because the log
+ * needs its reserve to reclaim disk space.
  */
 const borrowedBytesMin = 256;
 

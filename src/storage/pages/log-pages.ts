@@ -40,8 +40,8 @@ export class LogPages implements PageStore {
     if (space === undefined) return false;
     const token = tokenOf(name);
     const table = space.table(token);
-    // Two page names very rarely share both token and timestamp, so the name is not read from disk to rule that out. If a false positive
-    // leaves a page missing, the next read of that page fetches it from another replica.
+    // Two different page names very rarely have the same token and timestamp, so the name is not read from disk for comparison. After a
+    // false positive the page stays missing, and the next read of it fetches it from another replica.
     const [wallMs, counter] = [readUint48(name, 0), readUint16(name, 6)];
     for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
       const isOfVersion = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;

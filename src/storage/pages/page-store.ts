@@ -38,8 +38,8 @@ export interface PageStore {
    */
   put(run: EntryRun): Promise<void>;
   /**
-   * Lists a partition's records that are B+tree roots, starting at token `from`. `next` is the token at which to continue; `records` may be
-   * empty even if more follow.
+   * Lists a partition's records that are B+tree roots, starting at token `from`. `next` is the token at which to continue. `records` may be
+   * empty even if more roots follow.
    */
   roots(partition: number, from: Token | undefined): Promise<RootPage>;
   /** All trees with pages in this store. */
@@ -49,7 +49,7 @@ export interface PageStore {
    */
   keyState(tree: TreeName): string;
   /**
-   * Deletes a tree's pages, except for pages that are in `live` or were written by a version later than `until`. Returns the number of
+   * Deletes a tree's pages. Keeps the pages that are in `live`, and those written by a version later than `until`. Returns the number of
    * deleted pages. Deleted pages may reappear after a restart, which is harmless.
    */
   forget(tree: TreeName, keep: { readonly live: Iterable<PageName>; readonly until: Dot }): Promise<number>;

@@ -1,9 +1,9 @@
 /**
- * Reads the records of single keys, and hints, from the log. It reads only entries that the index points to, which are always durable, and
- * verifies their checksums.
+ * Reads individual records and hints from the log, and verifies their checksums. It reads only entries that the index points to, and those
+ * entries are always durable.
  *
- * Before a read waits for the disk, it copies all the log locations that it may need, because index slots may move in the meantime. It also
- * pins the segments, because compaction may replace them.
+ * Before a read waits for the disk, it copies all the log locations that it may need, because index slots may move in the meantime. The
+ * read also pins the segments, because compaction may replace them.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -33,7 +33,7 @@ export class LogReader {
   readonly #tail: LogTail;
   readonly #checksum: Checksum;
   readonly #siblingKeys: SiblingKeys;
-  /** Whether any entry was ever unreadable. Until then, reads need not check whether a corrupt slot has recovered. */
+  /** Whether any entry was ever unreadable. While this is false, a successful read need not clear the corruption mark of its slot. */
   #hasDamage = false;
 
   constructor(options: {
@@ -125,8 +125,9 @@ export class LogReader {
   }
 
   /**
-   * The digest of a key's version, for merging. Rejects with `RECORD_CORRUPT` if it can't be read. An entry that is marked as corrupt is
-   * read again. Otherwise, one transient disk error would make the digest unavailable until a client read the whole record.
+   * The digest of a key's version, for merging. Rejects with `RECORD_CORRUPT` if the version can't be read. If the entry is marked as
+   * corrupt, it is read again. Without this retry, one transient disk error would make the digest unavailable until a client read the whole
+   * record.
    */
   digest(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<VersionDigest | undefined> {
     try {
@@ -154,7 +155,10 @@ export class LogReader {
     return found;
   }
 
-  /** Skips evicted versions: returns `first` or the next slot with the same token whose version is not evicted; -1 if there is none. */
+  /**
+   * Returns the first slot, from `first` onwards, that has the same token and whose version has not been evicted from a cache. Returns -1
+   * if there is none.
+   */
   #shown(space: KeySpace, table: PartitionIndex, first: number): number {
     let slot = first;
     while (slot >= 0 && space.isOwn && this.#index.isGoneAt(table, slot)) slot = table.findNext(slot);

@@ -1,8 +1,8 @@
 /**
  * Scans the records that this node stores as a replica, in token (key hash) order, one page of results at a time.
  *
- * The index is sorted by token, so a scan iterates over the index and reads only the keys from disk. A cursor consists of the last token
- * visited and the number of keys with that token that have been visited. This works because keys that share a token keep their order while
+ * The index is sorted by token, so a scan iterates over the index and reads only the keys from disk. A cursor holds the last token that the
+ * scan reached, and how many keys with that token it has already visited. This works because keys that share a token keep their order while
  * the store is open, and a new key is added after them.
  */
 

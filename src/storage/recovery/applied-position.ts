@@ -16,8 +16,8 @@ export interface AppliedPosition {
 export const startOfLog: AppliedPosition = { segmentId: 0, offset: 0, sequence: 0 };
 
 /**
- * Whether a segment lies entirely before a position. This is also true for a compacted segment whose `firstId` is the position's segment,
- * because only sealed segments are compacted.
+ * Whether a segment lies entirely before a position. A compacted segment whose `firstId` equals the position's `segmentId` also counts as
+ * before the position, because only sealed segments are compacted.
  */
 export function isBefore(segment: SegmentName, position: AppliedPosition): boolean {
   const isCompacted = segment.generation > firstGeneration;

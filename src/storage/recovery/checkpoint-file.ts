@@ -4,8 +4,8 @@
  * `snapshot/<number>.ckpt` consists of sections (section-file.ts) that hold records (checkpoint-records.ts). It has these section kinds,
  * in this order: 1 head · 2 table parts · 3 actors · 6 branches · 4 segments · 5 tail.
  *
- * Format 2 has no branches, and shorter slots. It is written while the cluster's compatibility level allows a downgrade to a
- * release that reads only format 2. Callers see slots of the full width in either case.
+ * Format 2 has no branches, and shorter slots. Format 2 is still written as long as the cluster's compatibility level allows a downgrade to
+ * a release that reads only format 2. Callers always see slots in the current format.
  *
  * The checkpoint is fuzzy: tables are dumped one by one while writes continue. They reflect every log entry before the log position in the
  * head, and some later entries. Replay is idempotent, so applying those later entries again is harmless. Actors, branches and segments come

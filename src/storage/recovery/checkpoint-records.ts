@@ -46,7 +46,7 @@ import { slotWords } from '../index/index-slot.ts';
 export interface CheckpointHead {
   /** Number of the checkpoint in this data directory; part of the file name. */
   readonly number: number;
-  /** Number of partitions. Each partition has one index table, for the records that this node holds as a replica. */
+  /** Number of partitions. Each partition has one index table for the records that this node holds as a replica. */
   readonly partitions: number;
   /** The log position at which replay starts. The tables reflect every batch before it. `segmentId` is the segment's `firstId`. */
   readonly position: { readonly segmentId: number; readonly offset: number };

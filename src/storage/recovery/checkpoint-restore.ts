@@ -1,6 +1,6 @@
 /**
- * Loads a checkpoint into a new index. It also computes how far into each log segment the index slots point, so that recovery can detect
- * truncated files.
+ * Loads a checkpoint into a new index. It also finds the highest offset that the index refers to in each log segment, so that recovery can
+ * detect truncated files.
  *
  * Any inconsistency causes the checkpoint to be rejected. This is safe, because the log has all data and a checkpoint only saves time.
  */

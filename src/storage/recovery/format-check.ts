@@ -1,6 +1,6 @@
 /**
- * Refuses to open a data directory that was written by a newer release. The check runs before any file is modified, because this release
- * would mistake files in unknown formats for corrupt files and remove them.
+ * Refuses to open a data directory that was written by a newer release. The check must run first, because recovery would treat files in
+ * unknown formats as corrupt and remove them.
  *
  * Every versioned file starts with its format number, and future formats must keep this rule. Binary files start with `u32 magic · u16
  * format`, and text files with `{"format":…`.

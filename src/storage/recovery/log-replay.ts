@@ -1,6 +1,6 @@
 /**
- * Replays the segments of the log in order, from its start or from the position of a checkpoint. Sequence numbers count all entries
- * ever appended, which reveals gaps between segments.
+ * Replays log segments in order, from the start of the log or from a checkpoint's position. A sequence number counts all entries ever
+ * appended, so a jump in sequence numbers reveals entries that are missing between two segments.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -46,7 +46,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
     const isResumed = segment.firstId === from.segmentId && from.offset > 0;
     const next = opened[position + 1];
     if (!isResumed && hasHeader && segment.sequence > sequence) {
-      const reason = `${segment.sequence - sequence} entries before it are missing`;
+      const reason = `${segment.sequence - sequence} entries are missing before this segment`;
       quarantine.note({ file: segment.path, offset: 0, bytes: 0, reason });
       await quarantine.noteDoubt('damaged');
     }
@@ -59,7 +59,8 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
       from: isResumed ? from : undefined,
       sequence,
       nextSequence: next?.hasHeader === true ? next.segment.sequence : undefined,
-      // Empty later files do not prove that this segment was completely written.
+      // A segment counts as the last if all later files are empty, because an empty file does not prove that the segment was completely
+      // written.
       isLast: opened.slice(position + 1).every((later) => later.size === 0),
     });
     if (!isResumed && !hasHeader && size > 0) await noteHeader(options, position);

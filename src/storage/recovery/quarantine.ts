@@ -1,6 +1,6 @@
 /**
- * Records corrupt byte ranges of the log for the operator. The ranges are copied to the `quarantine` folder before they are truncated or
- * rewritten, so that a wrong decision during recovery can't destroy acknowledged data.
+ * Records corrupt byte ranges of the log for the operator. The ranges are copied to the `quarantine` folder before their segment is
+ * truncated or rewritten, so that a wrong decision during recovery can't destroy acknowledged data.
  *
  * Corruption other than a torn tail means that acknowledged data may be missing. The marker file `quarantine/evidence-lost` preserves this
  * fact across restarts, because the next startup may load a checkpoint and never see the corruption again. The marker contains the cause,
@@ -59,8 +59,8 @@ export class Quarantine {
   }
 
   /**
-   * Defers writing the marker file and the quarantine copies until `write` is called. If the node refuses to start, the disk must be
-   * unchanged.
+   * Defers writing the marker file and the quarantine copies until `write` is called, so that the disk stays unchanged if the node refuses
+   * to start.
    */
   putOffWrites(): void {
     this.#putOff = [];
@@ -103,7 +103,7 @@ export class Quarantine {
       this.#observer.log(
         'warn',
         'quarantine.not-marked',
-        'acknowledged data may be missing, and this could not be recorded on disk; a restart may forget it',
+        'acknowledged data may be missing, but this fact could not be recorded on disk, so the node may forget it after a restart',
         { error: errorMessageOf(error) },
       );
     }
@@ -119,7 +119,8 @@ export class Quarantine {
   }
 
   /**
-   * Removes the marker file once the store has been compared with the other replicas. Its "not found" replies are then authoritative again.
+   * Removes the marker file. Called once the store has been compared with the other replicas, so that the store's "not found" replies are
+   * authoritative again.
    */
   async vouchAgain(): Promise<void> {
     await this.#disk.remove(markerPath);

@@ -5,7 +5,7 @@
  * A "sequence" is a log sequence number: the count of entries appended before a given point.
  *
  * Corruption never prevents the store from starting. All acknowledged records before a corrupt batch are kept, and corrupt bytes are
- * reported and quarantined. Recovery refuses to start only if a newer release wrote the log. The disk must be unchanged in that case, so
+ * reported and quarantined. Recovery refuses to run only if a newer release wrote the log. The disk must stay unchanged in that case, so
  * nothing is written until the whole log has been read.
  *
  * Recovery finishes with an fsync, because the recovered data may exist only in the page cache. A power cut could otherwise lose data that
@@ -73,7 +73,7 @@ class Recovery {
   /** Temporary and obsolete files, which are deleted at the end of recovery. */
   readonly #leftovers: string[] = [];
   readonly #rejectedCheckpoints: string[] = [];
-  /** Number of entries in the log at its newest readable checkpoint. */
+  /** The log's sequence at the newest readable checkpoint. A complete log reaches at least this sequence. */
   #sequenceMin = 0;
 
   constructor(options: RecoveryOptions) {
@@ -229,8 +229,8 @@ class Recovery {
       index,
       reader,
       active,
-      // The checkpoint's position may be in an empty segment that was deleted later. New segments must get higher ids, or they would never
-      // be replayed.
+      // The checkpoint's position may be in an empty segment that was deleted later. New segments must get higher ids than that segment, or
+      // they would never be replayed.
       lastId: Math.max(last?.segment.lastId ?? 0, checkpoint?.position.segmentId ?? 0),
       position: {
         segmentId: last?.segment.firstId ?? 0,
@@ -257,8 +257,8 @@ class Recovery {
       await disk.remove(segment.path);
       return undefined;
     }
-    // The checkpoint's position may be in a later, empty segment that was deleted. This segment must then be sealed, because replay starts
-    // after it and would miss any new batches.
+    // The checkpoint's position may be in a later, empty segment that was deleted. In that case the last remaining segment must be sealed.
+    // Replay starts after it, and would miss any batches appended to it.
     const isBehindCheckpoint = segment.firstId < position.segmentId;
     let isFit = !segment.damaged && segment.generation === firstGeneration && !isBehindCheckpoint;
     if (segment.end < size) {
@@ -304,7 +304,7 @@ function requiredBytes({ segment, named }: OpenedSegment, checkpoint: RestoredCh
 /**
  * Rewrites the log from `durableEnd` to its end with the same bytes, so that the next fsync makes them durable.
  *
- * After a failed fsync, the page cache still holds bytes that never reached the disk. Their pages are marked clean, so no later fsync
+ * After a failed fsync, the page cache still holds bytes that never reached the disk. The cached pages are marked clean, so no later fsync
  * writes them (Rebello et al. 2020). A restarted process can read these bytes, but a power cut would lose them. Rewriting the same bytes in
  * place is harmless, even if it is interrupted. Unreadable bytes cannot be in the cache, so they are skipped.
  */

@@ -11,9 +11,8 @@
  *           12       payload: self-delimiting records
  *
  * Big-endian. Each checksum continues the previous checksum. So a section that was changed, moved, lost or duplicated is detected by the
- * next section at the latest, and the last section proves that the file is complete. A length from the file is checked against the limit
- * before anything is allocated for it. Reading a corrupt file returns a reason instead of throwing, since callers can recover without the
- * file.
+ * next section at the latest, and the last section proves that the file is complete. Each payload length is checked against the limit
+ * before memory is allocated. Reading a corrupt file returns a reason instead of throwing, since callers can recover without the file.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';

@@ -2,8 +2,8 @@
  * Backs up the store to a new folder, mostly with hard links. Sealed files never change, so a link is as good as a copy.
  *
  * The last segment is copied byte for byte, because both the original and the backup may still be appended to. The `beforeEnd` hook lets
- * several stores capture the same point in time. A backup has no `node-state.json`, so a node that starts from it gets a new writer (actor)
- * id and can't reuse a version id.
+ * the backups of several nodes end at the same point in time. A backup has no `node-state.json`, so a node that starts from it gets a new
+ * writer (actor) id and can't reuse a version id.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -38,7 +38,7 @@ export interface BackupOptions {
 export async function copyStore(options: BackupOptions): Promise<void> {
   const { disk, path, segments, checkpointNumber, checksum, beforeEnd } = options;
   await checkTarget(disk, path);
-  // The tombstone GC watermarks are captured first. A later watermark might cover records that the copy lacks.
+  // Capture the tombstone GC watermarks first. A watermark captured later might be past records that the backup lacks.
   const floors = options.floors.extremes.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
   const cuts = options.cuts.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);

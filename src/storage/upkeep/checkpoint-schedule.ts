@@ -20,17 +20,21 @@ export interface CheckpointFacts {
 }
 
 /**
- * A checkpoint is due when the log has grown by this multiple of the checkpoint size. The margin above 1 allows for keys added while the
- * checkpoint is written.
+ * A checkpoint is due when the log has grown by this multiple of the checkpoint size. The factor is above 1 to allow for keys that are
+ * added while the checkpoint is being written.
  */
 const appendedFactor = 1.1;
-/** An early checkpoint is due if it would free at least this multiple of its own size, net of the compaction output. */
+/**
+ * An early checkpoint is due if it would free at least this multiple of its own size. The freed space is the size of the replaced files
+ * minus the size of the compaction output.
+ */
 const freedFactor = 2;
 /**
- * An early checkpoint is also due once compaction has replaced this multiple of the checkpoint size, since its relative cost is then small.
+ * An early checkpoint is also due once the replaced files total this multiple of the checkpoint size. The checkpoint is then cheap compared
+ * with the compaction.
  */
 const replacedFactor = 10;
-/** Compactions that free little space pause once replaced files awaiting deletion exceed this fraction of the log. */
+/** When replaced files that await deletion exceed this fraction of the log, compactions that free little space are paused. */
 const heldShareMax = 1 / 4;
 
 /** The number of bytes by which the log must grow before a checkpoint is due. */

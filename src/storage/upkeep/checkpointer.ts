@@ -2,9 +2,9 @@
  * Writes checkpoints of the index while writes continue.
  *
  * A checkpoint records the log position at which it started, and reflects every entry before that position. Index tables are copied one at
- * a time, with other work in between, so they may also include later writes. The log is fsynced before the checkpoint is published, so that
- * a power cut can't lose an entry that the checkpoint points to. Files replaced by a compaction are deleted only once a checkpoint that no
- * longer lists them is durable.
+ * a time, with other work in between, so the checkpoint may also include later writes. The log is fsynced before the checkpoint is
+ * published, so that a power cut can't lose an entry that the checkpoint points to. Files replaced by a compaction are deleted only after a
+ * checkpoint without them has become durable.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';

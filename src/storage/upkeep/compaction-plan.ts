@@ -5,15 +5,15 @@
  * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
  * a given point.
  *
- * Compaction rewrites a "run" of adjacent segments into one file, which preserves the log order. A rewrite is worthwhile if less than half
- * of the run would be kept, so that it frees more than it writes. It is also worthwhile if it merges many small segments, such as those
- * left by restarts. The best run frees many bytes and copies few.
+ * Compaction rewrites a "run" of adjacent segments into one file, which preserves the log order. A rewrite is worthwhile if it keeps less
+ * than half of the run, because it then frees more bytes than it writes. It is also worthwhile if it merges many small segments, such as
+ * those left by restarts. The best run frees many bytes and copies few.
  *
  * Compaction waits until there are a few segments' worth of dead bytes (like Bitcask's merge triggers). If clients keep overwriting the
  * same keys, most entries are dead by then and never have to be copied.
  *
- * Forgotten entries must stay in the log while an older segment may hold the versions that they superseded. Once they make up a tenth of
- * the log, segments are rewritten, oldest first, until these entries can be removed.
+ * Forgotten entries must stay in the log as long as an older segment may hold the versions that they superseded. Once forgotten entries
+ * make up a tenth of the log, segments are rewritten, oldest first, until those entries can be removed.
  */
 
 import { storageLimits } from '../storage-limits.ts';
@@ -25,7 +25,7 @@ export interface CompactionCandidate {
   readonly dropBytes: number;
   /** Bytes of forgotten entries. */
   readonly collectedBytes: number;
-  /** Log entries before this sequence supersede nothing that is stored in this segment. */
+  /** No log entry before this sequence supersedes a version in this segment. */
   readonly cleanSequence: number;
   /** Sequence at the start of the next segment. */
   readonly endSequence: number;
@@ -49,7 +49,7 @@ export interface CompactionRun {
 
 export interface CompactionLimits {
   readonly segmentBytesMax: number;
-  /** Compaction to reclaim dead bytes starts only once the segments hold at least this many in total. */
+  /** Minimum number of dead bytes, over all segments, before compaction starts to reclaim them. */
   readonly deadBytesMin: number;
   /** Whether too many replaced files await deletion. If so, no segment is rewritten just to remove forgotten entries. */
   readonly isShortOfSpace?: boolean;
@@ -61,15 +61,15 @@ const keptShareOfFullMax = 63 / 64;
 /** The fixed overhead of an output file. It counts as kept bytes, since an empty output would otherwise be compacted endlessly. */
 const overheadBytes = 128;
 /**
- * Runs that free more than this multiple of the bytes that they keep are compacted first. This postpones the newest segment: it holds most
- * live versions of frequently written keys, and those versions will soon be dead too.
+ * A run is preferred if the bytes that it frees exceed this multiple of the bytes that it keeps. This postpones compacting the newest
+ * segment, which holds most live versions of frequently written keys. Those versions will soon be dead too.
  */
 const keptWeight = 4;
 /** A segment is left out of a mostly dead run if more than this fraction of the segment would be kept. */
 const keptShareOfOneMax = 0.75;
 /** When forgotten entries exceed this fraction of the log, old segments are rewritten so that those entries can be removed. */
 const collectedShareMax = 0.1;
-/** Small adjacent segments are merged if at least this many together take up no more than half the maximum segment size. */
+/** Minimum number of small adjacent segments to merge. Their total size must not exceed half the maximum segment size. */
 const smallSegmentsMin = 8;
 
 /** Picks the next run to compact. `segments` must list all segments in log order. Returns undefined if no run is worthwhile. */
@@ -102,9 +102,9 @@ export function planForRoom(
 }
 
 /**
- * The fraction of event loop time that compaction may use. It is small while compaction keeps up, and reaches its maximum when the log has
- * three times the normal amount of dead bytes. The normal amount is `deadBytesMin` plus the number of live bytes, because half-live
- * segments are not compacted.
+ * The fraction of event loop time that compaction may use. The fraction is small while compaction keeps up, and reaches its maximum when
+ * the log has three times the normal amount of dead bytes. The normal amount is `deadBytesMin` plus the number of live bytes, because a
+ * segment is not compacted until half of it is dead.
  */
 export function compactionShare(
   segments: readonly CompactionCandidate[],
@@ -176,7 +176,9 @@ function smallRun(segments: readonly CompactionCandidate[], bytesMax: number): C
   return undefined;
 }
 
-/** If forgotten entries take up too much of the log, picks the oldest segment that must be rewritten before they can be removed. */
+/**
+ * If forgotten entries take up too much of the log, picks the oldest segment that must be rewritten so that those entries can be removed.
+ */
 function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun | undefined {
   const fixed = segments.findIndex((segment) => !segment.isEligible);
   const rewritable = fixed < 0 ? segments : segments.slice(0, fixed);
@@ -199,7 +201,7 @@ function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun 
   return undefined;
 }
 
-/** Builds a run, and derives from the earlier segments which drops and forgotten entries it must keep. */
+/** Builds a run. The segments before the run determine which drops and forgotten entries must be kept. */
 export function runOf(segments: readonly CompactionCandidate[], from: number, to: number): CompactionRun {
   return {
     from,
