@@ -1,5 +1,5 @@
 /**
- * The frame of an internode request that is part of a traced client request.
+ * The frame of an internode request that is part of a traced client request. The first column is the byte offset.
  *
  *    1  u8         kind, plus 64
  *   24  55 × u8    `traceparent` of the span, ASCII

@@ -73,8 +73,8 @@ export class BackgroundTask {
   }
 
   /**
-   * The wait is cancelled by a callback, not by a costlier abort signal, because `nudge` is called for every message from a peer that has
-   * come back.
+   * Waits for `pauseMs`, or until `#endWait` is called. An abort signal would cost more than this callback, and `nudge` can be very
+   * frequent: it is called for every message from a peer that has come back.
    */
   #wait(pauseMs: number): Promise<void> {
     return new Promise((resolve) => {

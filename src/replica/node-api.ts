@@ -230,7 +230,7 @@ export interface MembersApi {
   /** Adds members, which initially own no partitions. Resolves to the cluster record that they need to start. */
   join(members: readonly ClusterMember[]): Promise<ClusterRecord>;
   wish(wishes: ReadonlyMap<NodeId, MemberWish>): Promise<ClusterRecord>;
-  /** Starts the rebalance that `plan` shows for this version of the record. */
+  /** Starts the rebalance that `plan` shows for the given version of the cluster record. */
   apply(options: { readonly version: number; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
   cancel(): Promise<ClusterRecord>;
   /** The cluster-wide settings in effect. By contrast, `record.settings` contains only the settings that were changed with `set`. */
@@ -253,7 +253,10 @@ export interface NodeApi {
   readonly members: MembersApi;
   readonly id: NodeId;
   readonly incarnation: number;
-  /** The cluster time, in wall-clock milliseconds. Expiry times are compared with it. */
+  /**
+   * The cluster time in milliseconds: the latest time that a majority of the members' clocks have reached. Expiry times are compared with
+   * it.
+   */
   wallNow(): number;
   /** The lower and upper bounds on the current time, which atomic updates use to set and check expiry times. */
   timeBounds(): TimeBounds;
@@ -280,7 +283,8 @@ export interface NodeApi {
 
   /**
    * Calls `onNews` as soon as a replica of the key holds a version other than `known`, and again after each later version. Some calls are
-   * spurious. To miss no change, read the key before watching it, and again on each call. Returns a function that cancels the watch.
+   * spurious. To miss no change, read the key before watching it, and again whenever `onNews` is called. Returns a function that cancels
+   * the watch.
    */
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void;
 
@@ -353,8 +357,8 @@ export interface NodeApi {
   /** Calls `listener` with the number of times that this process has stalled: once immediately, and again after each stall. */
   followStalls(listener: (stalls: number) => void): void;
   /**
-   * True if the client has disconnected, and its request may have been sent before or during a recent stall of this process. Such a request
-   * must not be executed.
+   * True if the client has disconnected, and may have sent its request before or during a recent stall of this process. Such a request must
+   * not be executed, because the client may since have written a newer value through another node.
    */
   isLeftBehind(client: WaitingClient): boolean;
   /** The latencies of client requests since this node started. */

@@ -157,8 +157,8 @@ export class NodeProcess {
         foundingLevel !== firstLevel &&
         upgrade !== 'manual'
       ) {
-        // Save an initial `head` (version and compatibility level). Until the members agree on a cluster record, it proves that no earlier
-        // release has used this disk.
+        // Save an initial `head` (version and compatibility level). Until the members agree on a cluster record, this `head` is the proof
+        // that no earlier release has used this disk.
         const head = { version: foundingVersion, level: foundingLevel ?? firstLevel };
         await clusterFile.update((state) => ({ ...state, head }));
       }
@@ -184,8 +184,8 @@ export class NodeProcess {
   }
 
   /**
-   * Stops gracefully: hands the role of advertised node to a peer, replies to the requests in flight, closes the store with a checkpoint,
-   * and unlocks the data directory.
+   * Stops gracefully. If this node is the one advertised to Sentinel clients, it first hands that role to a peer. It then replies to the
+   * requests in flight, closes the store with a checkpoint, and unlocks the data directory.
    */
   async stop(): Promise<void> {
     this.#isStopping = true;
@@ -266,7 +266,7 @@ export class NodeProcess {
     onGone(reason);
   }
 
-  /** Saves the set of partitions for which this node vouches. Its partitions may have changed if the nodes file was edited. */
+  /** Saves the set of partitions for which this node vouches. The node may own different partitions now if the nodes file was edited. */
   async #noteVouched(record: ClusterRecord): Promise<void> {
     const { config, observer } = this.#machine;
     const file = this.#clusterFile;
@@ -377,8 +377,8 @@ export class ClosingOrder {
  * incarnation must have stopped.
  *
  * The order matters. The store first records durably that this node vouches for nothing, and only then does the node get the incarnation
- * that its peers admit. In the other order, a crash in between would leave a disk that lacks acknowledged writes under an incarnation that
- * every peer admits. In this order, such a crash leaves the old incarnation, and peers refuse the next start too.
+ * that its peers admit. If the order were reversed, a crash between the two steps would leave a node that every peer admits, although its
+ * disk lacks acknowledged writes. With the correct order, such a crash leaves the old incarnation, and peers refuse the next start too.
  */
 export async function beginNextLife(
   identity: NodeIdentity,

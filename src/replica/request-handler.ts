@@ -111,7 +111,7 @@ export class RequestHandler {
           return;
         }
       }
-      // Heartbeats are measured too, so that the baseline transit time is known when there is little other traffic.
+      // Measure the transit time of heartbeats too, so that a baseline is known even when there is little other traffic.
       const ageMs = requestAge.of(from.id, header, clock.monotonicNow());
       if (isTooLate(request, ageMs)) {
         observer.count('requests.expired');
@@ -244,8 +244,8 @@ export class RequestHandler {
   }
 
   /**
-   * Stores the records of a put. The transit time is added to their maximum age, so that a delayed write is not mistaken for a lagging
-   * clock.
+   * Stores the records of a put. The transit time is added to the maximum age allowed for their timestamps. Otherwise a network delay could
+   * be mistaken for a lagging clock on the sender.
    */
   #put(
     from: PeerIdentity,

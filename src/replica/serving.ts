@@ -2,12 +2,12 @@
  * Decides when this node may serve clients.
  *
  * - **After a start**, clients wait until the node has reached its peers, instead of getting the outcome `unknown`. The admission gate
- *   opens once the node has heard the clocks of a majority of all members, enough members are up for the configured quorums, and the node
- *   is in the same placement epoch as those peers. The gate opens after `firstContactMsMax` at the latest. A client that can't wait that
- *   long is refused, and tries another node. If the gate opens before any peer is reached, the node serves the requests that it can fulfil
- *   alone. It refuses requests whose quorum exceeds the number of live nodes, because such a write would be stored only here, with a
- *   timestamp from a clock that no peer has confirmed. A member that owns no partition serves only after hearing from an owner, since it
- *   might otherwise issue timestamps older than the stored versions.
+ *   opens when three conditions hold: the node has clock readings from a majority of all members; enough members are up for the configured
+ *   quorums; and no peer is known to be in a later placement epoch. Otherwise the gate opens after `firstContactMsMax`. A client that can't
+ *   wait that long is refused, and tries another node. If the gate opens before any peer is reached, the node serves the requests that it
+ *   can fulfil alone. It refuses requests whose quorum exceeds the number of live nodes, because such a write would be stored only here,
+ *   with a timestamp from a clock that no peer has confirmed. A member that owns no partition serves only after hearing from an owner,
+ *   since it might otherwise issue timestamps older than the stored versions.
  * - **During a switch to a new placement**, clients wait too. Requests from peers in the next epoch are queued until this node enters that
  *   epoch.
  */

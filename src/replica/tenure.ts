@@ -1,12 +1,12 @@
 /**
  * A tenure is the set of a node's components that depend on partition ownership: the replica, the tracking of complete partitions
- * (`Vouching`), repair, tombstone GC and RPCs to peers. They belong to one version of the cluster record, the agreed membership and
- * settings. When the members choose another version, these components are re-created, as after a restart, while clients stay connected.
+ * (`Vouching`), repair, tombstone GC and RPCs to peers. A tenure lasts for one version of the cluster record (the agreed membership and
+ * settings). When the members agree on a new version, these components are re-created, as after a restart, while clients stay connected.
  *
  * The switch runs in this order, so that no acknowledged write is lost:
  * 1. `stopServing`: further replies are ignored, both from peers and from the local replica. Requests in flight restart in the next tenure.
- * 2. `drain`: waits until all accepted records are in the store. Anti-entropy in the next tenure then sees them, and no later write of this
- *    epoch is accepted.
+ * 2. `drain`: waits until all accepted writes are in the store, so that anti-entropy in the next tenure sees them. After that, no write
+ *    from the old placement epoch is accepted.
  * 3. The new version is saved, and the next tenure starts.
  *
  * Clocks, peer health, counters and the admission queue outlive a tenure (`LastingParts`).

@@ -7,8 +7,8 @@
  * - A rebalance has just assigned the partition to it (`gained`), so it is not yet in the vouched list in `cluster.json`.
  *
  * The node vouches again once anti-entropy has compared it with enough other replicas. An acknowledged write is on W replicas. This node
- * may have been one of them, so the write is on at least W - 1 others. It is therefore on at least one of any N - W + 1 other replicas that
- * vouch for the partition. Comparing with all other replicas is enough too. If at least max(W, 2) replicas started on empty disks, the
+ * may have been one of them, so the write is on at least W - 1 others. So any N - W + 1 other replicas that vouch for the partition include
+ * one that has the write. Comparing with all other replicas is enough too. If at least max(W, 2) replicas started on empty disks, the
  * cluster is treated as new, since any acknowledged write could already have lost all W copies. In every case, the node first waits until
  * it has been compared with all connected replicas.
  *
@@ -17,8 +17,9 @@
  * has chosen.
  *
  * **An edited nodes file** reassigns partitions in one go, while all nodes are stopped. Acknowledged writes may then be on former owners,
- * which hand them over (repair/ownership-hygiene.ts). So if too few replicas vouch, this node checks the other members too: it is compared
- * with them, or they report that they hold no record of the partition. At most W - 1 members may remain unchecked.
+ * which hand them over (repair/ownership-hygiene.ts). So if too few replicas vouch, this node checks the other members too. A member counts
+ * as checked once it has been compared with this node, or has reported that it has no records in the partition. At most W - 1 members may
+ * remain unchecked.
  *
  * **Other regions** (core/ring/regions.ts) may have data that this region has lost, so empty disks do not prove that the cluster is new. If
  * too few local replicas vouch for a partition, this node is also compared with N - W + 1 replicas in each other region. A new region is
@@ -53,7 +54,10 @@ export interface VouchingOptions {
   readonly former?: Pick<Vouching, 'vouchesFor'> | undefined;
   /** The replicas of a partition in each other region; undefined if there is no other region. */
   readonly beyond?: OwnersBeyond | undefined;
-  /** Asks a member which partitions it holds records for without owning them. Resolves to undefined if there is no reply. Never rejects. */
+  /**
+   * Asks a member for its foreign partitions: those in which it has records but is not an owner. Resolves to undefined if there is no
+   * reply. Never rejects.
+   */
   readonly foreignAt: (member: NodeId) => Promise<readonly number[] | undefined>;
 }
 
@@ -83,7 +87,7 @@ export class Vouching {
   readonly #doubted = new Map<number, DoubtedPartition>();
   /** The number of newly assigned partitions that are not yet in the vouched list on disk. */
   #gained = 0;
-  /** For each member, its latest report of the partitions that it holds records for without owning them. */
+  /** The foreign partitions that each member last reported (see `foreignAt`). */
   readonly #foreign = new Map<NodeId, readonly number[]>();
   readonly #asking = new Set<NodeId>();
 
@@ -99,8 +103,8 @@ export class Vouching {
     // If anti-entropy is disabled, a node vouches immediately on its first start, but a node that has lost data stays in doubt.
     const isStart = doubt === 'fresh' && config.antiEntropy === false;
     this.#doubt = doubt === false || isStart ? undefined : doubt;
-    // Only a restarted node may have acknowledged writes that are still in flight. A request may last for two timeouts: one for its prepare
-    // and one for its accept.
+    // Writes that this node acknowledged before a restart may still be in flight. A request may last for two timeouts: one for its prepare
+    // and one for its accept. A node that started on an empty disk does not wait.
     const formerRequestMs = this.#doubt === 'fresh' ? 0 : 2 * config.timing.requestTimeoutMs;
     this.#countsFromMs = lifeBeganAtMs + formerRequestMs;
     const saved = clusterFile.state?.vouched;
@@ -133,7 +137,7 @@ export class Vouching {
 
   /**
    * True if this node vouches for all its partitions, ignoring partitions that are still moving to it. Always false for a removed node that
-   * has lost data, since it is no longer compared with other replicas and can't tell which records are missing.
+   * has lost data. Such a node is no longer compared with other replicas, so it can't tell which records are missing.
    */
   get vouchesForAll(): boolean {
     if (this.#options.isRemoved && this.#doubt !== undefined && this.#doubt !== 'fresh') return false;
@@ -179,7 +183,7 @@ export class Vouching {
     if (isOwner) doubted.compared.set(comparison.peer, comparison.theirs);
   }
 
-  /** Tells the store which partitions this node vouches for. Must run before any merge. */
+  /** Tells the store which partitions this node vouches for. Must run before any record is written to the store. */
   start(): void {
     for (const partition of this.#owned) {
       this.#options.store.setVouched(partition, this.vouchesFor(partition));
@@ -259,7 +263,7 @@ export class Vouching {
     return silent.length < config.quorum.w || silent.every(({ id }) => others.includes(id));
   }
 
-  /** Asks a member which partitions it holds records for without owning them. The next `settle` uses the reply. */
+  /** Asks a member for its foreign partitions (see `foreignAt`). The next `settle` uses the reply. */
   async #ask(member: NodeId): Promise<void> {
     if (this.#asking.has(member)) return;
     this.#asking.add(member);

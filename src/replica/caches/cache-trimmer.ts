@@ -1,12 +1,13 @@
 /**
- * Evicts keys to keep caches within their size limits. A cache is the set of keys under a configured prefix. The members share an eviction
- * cutoff (a "cut" in the code), and all of them drop the keys that were last used before it
+ * Evicts keys to keep caches within their size limits. A cache is the set of keys under a configured prefix. Each cache has a cluster-wide
+ * eviction cutoff (a "cut" in the code). Every member drops the keys that were last used before the cutoff
  * (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
- * Every second, each node sends a report to the first live member, with its cutoffs and a histogram of each cache's bytes by age. A
- * partition is counted only by its first live replica. The first live member adds up the reports, raises the cutoffs of caches that are too
- * large, and sends the cutoffs and totals to all nodes. A node that can't reach that member reports to the next live member, which relays
- * the cutoffs and totals. The highest cutoff from any node applies, so several nodes can safely raise cutoffs concurrently.
+ * Every few seconds, each node sends a report to the first live member in the member list. The report has the sender's cutoffs, and a
+ * histogram of each cache's bytes by age. A partition is counted only by its first live replica. The first live member adds up the reports,
+ * raises the cutoffs of caches that are too large, and sends the cutoffs and totals to all nodes. A node that can't reach that member
+ * reports to the next live member, which relays the cutoffs and totals. The highest cutoff from any node applies, so several nodes can
+ * safely raise cutoffs concurrently.
  *
  * Ages and cutoffs are measured on the hybrid logical clock. That clock runs ahead of the wall clock if all wall clocks have been set back.
  */
@@ -45,7 +46,7 @@ export interface CacheTrimmerOptions {
 /** Cluster-wide statistics of the caches. The arrays have one entry per cache, in the order of the settings; null means unknown. */
 interface Totals {
   readonly usedBytes: readonly (number | null)[];
-  /** For each cache, the age such that all younger values fill half of its size limit; null if the cache is less than half full. */
+  /** For each cache, the age below which the values add up to half of the size limit; null if the cache is less than half full. */
   readonly halfAgeMs: readonly (number | null)[];
   readonly goneKeys: number;
   readonly goneBytes: number;
@@ -104,8 +105,8 @@ export class CacheTrimmer implements CachesApi {
   readonly #left = new Map<string, number>();
   #trimmedAtMs = Number.NEGATIVE_INFINITY;
   /**
-   * For each cache, the timestamp that separates its older half from its newer half. The map keys are the index's names for the cache
-   * prefixes.
+   * For each cache, the timestamp that separates its older half from its newer half. Keyed by the internal name of each prefix in the cache
+   * (see `CacheCuts.nameOf`).
    */
   #oldMs: ReadonlyMap<string, number> = new Map();
 
@@ -188,8 +189,8 @@ export class CacheTrimmer implements CachesApi {
   }
 
   /**
-   * Returns the cluster-wide totals. If this node collects the reports, it computes them; otherwise they come from the member that it
-   * reports to.
+   * Returns the cluster-wide totals. The node that collects the reports computes the totals. Any other node takes them from the member that
+   * it reports to.
    */
   #totals(record: ClusterRecord): Totals | undefined {
     const [first = ''] = this.#up(record);
@@ -342,13 +343,13 @@ export class CacheTrimmer implements CachesApi {
     return 3 * requestTimeoutMs * this.#timestampRate + 2 * clockSkewMsMax;
   }
 
-  /** How many milliseconds timestamps advance per millisecond of real time. */
+  /** The rate at which timestamps advance, as a fraction of real time. */
   get #timestampRate(): number {
     const { node } = this.#options;
     return node.timestampNow() - node.wallNow() > aheadMsMin ? aheadRate : 1;
   }
 
-  /** The reports of all live members that arrived after `afterMs`; undefined if any is missing. */
+  /** Returns one report per live member; undefined unless every such member has sent a report that arrived after `afterMs`. */
   #reportsOf(record: ClusterRecord, afterMs: number): readonly Heard[] | undefined {
     const reports = this.#up(record).map((id) => this.#reports.get(id));
     return reports.every(this.#isCurrent(record, afterMs)) ? reports : undefined;
