@@ -18,7 +18,7 @@ type Unavailable = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 type Found = Exclude<ReadOutcome, Unavailable>;
 
 export type KeysRead = Extract<ReadTogether, { readonly kind: 'read' }> & {
-  /** Returns the pages of a large collection. The collection must be stored in the first record. */
+  /** Returns the B+tree pages of a large collection. The collection must be stored in the first record that was read. */
   readonly pagesOf: (held: HeldValue) => TreePages | undefined;
 };
 
@@ -26,7 +26,7 @@ export interface ReadingOptions {
   readonly records: Pick<RecordRequests, 'wallNow' | 'pagesOf'>;
   /** The keys of the records that the request is known to need. The record that holds the request's first key comes first. */
   readonly known: readonly Uint8Array[];
-  /** Reads one record. It must read from a majority of the replicas if the request may span several records. */
+  /** Reads one record. If the request may span several records, this function must read from a majority of the replicas. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
   readonly timeoutMs: number | undefined;
   /** Yields to other requests between the batches of a large read. */
@@ -76,13 +76,13 @@ export async function readTogether(
   const load = async (): Promise<boolean> => {
     if (!isOutdated()) {
       if (await view.pages.load()) return true;
-      // Loading pages can fail during a membership change, or because the version that was read is outdated and its pages were deleted. So
+      // Loading pages can fail during a membership change, or because the pages belong to an outdated version and have been deleted. So
       // read the records again, but only once.
       if (hasFailed) return false;
       hasFailed = true;
     }
     if ((await request.takeIn()) !== undefined) return false;
-    // Read the records again, because more may be needed now, and `takeIn` may have migrated keys into their key groups.
+    // Read the records again: the request may now need more records, and `takeIn` may have migrated keys into their key groups.
     const next = await look();
     if ('kind' in next) return false;
     view = viewOf(next);

@@ -2,13 +2,13 @@
  * Decides when to raise the cluster's compatibility level (`core/ring/cluster-level.ts`).
  *
  * The level rises automatically once every member supports a higher level. Each member reports its highest supported level when it
- * connects. If any member's nodes file has `"upgrade": "manual"`, only the operator can raise the level. Until then, the cluster can be
- * rolled back to the earlier release.
+ * connects. If any member's nodes file has `"upgrade": "manual"`, only the operator can raise the level. Until the level is raised, the
+ * cluster can be rolled back to the earlier release.
  *
  * A new cluster has no earlier release to roll back to, so it waits only briefly for members that have never started. Its key groups are
  * enabled in the same change that raises the level, before any key in those groups is written.
  *
- * The cluster id (`core/ring/cluster-id.ts`) is assigned when the level is raised, or later if some members have not started yet.
+ * The cluster id (`core/ring/cluster-id.ts`) is assigned when the level is raised, or later if some members have not started by then.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -37,7 +37,7 @@ export interface LevelRiseOptions {
   readonly adoptedId: () => string | undefined;
   /** The highest level that both a member and this node support; undefined while the member is unreachable. */
   readonly spokenBy: (member: NodeId) => number | undefined;
-  /** True if a member first started on an empty disk with this release or a later one; undefined while the member is unreachable. */
+  /** Whether a member started from an empty disk, on this release or a later one. Undefined while the member is unreachable. */
   readonly isNew: (member: NodeId) => boolean | undefined;
   /** The key groups to enable when a new cluster is bootstrapped. */
   readonly groups?: readonly string[] | undefined;

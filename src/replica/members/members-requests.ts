@@ -232,8 +232,9 @@ export class MembersRequests implements MembersApi {
 }
 
 /**
- * Returns the settings with new sibling prefixes (key prefixes under which concurrent versions are kept). Resets `wholeGroups`, the list of
- * fully migrated key groups, because keys that no longer keep siblings may still be stored outside their groups.
+ * Returns the settings with new sibling prefixes (key prefixes under which concurrent versions are kept). Also resets `wholeGroups`, the
+ * list of key groups whose keys have all been moved into the group's record. The reset is needed because a key that stops keeping siblings
+ * may still be stored outside its group.
  */
 function siblingsWith(
   nowMs: number,

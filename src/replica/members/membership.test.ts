@@ -333,7 +333,7 @@ test('all members of a removed region exit, together or, without a majority, one
   assert.deepEqual(cluster.gone, []);
   cluster.isUp = (id) => id === n3;
   hear();
-  assert.match(cluster.gone.join(), /^n3 exits because us has removed its region, eu/);
+  assert.match(cluster.gone.join(), /^n3 is exiting: region us has removed this node's region \(eu\)/);
   cluster.isUp = () => true;
   const ending = cluster.of(n1).change((record) => givenUp(record, 'us'));
   await assert.rejects(cluster.settled(ending), { code: 'STOPPING' });

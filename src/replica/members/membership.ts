@@ -2,8 +2,8 @@
  * Consensus on the cluster record (members, partition owners and shared settings), and this node's switch to each new version.
  *
  * Any member may propose the next version. Each version is chosen by single-decree Paxos among the members that own partitions. Votes are
- * persisted before they are sent (core/ring/ballot.ts). There is neither a leader nor a log. A member that is behind fetches the record
- * from the peer that mentioned a later version.
+ * persisted before they are sent (core/ring/ballot.ts). There is neither a leader nor a log. When a peer mentions a later version, a member
+ * fetches the record from that peer.
  *
  * A rebalance completes automatically: once all new owners have fetched their data, a member proposes a version without the former owners.
  * A later version drops the members that have left.
@@ -80,10 +80,12 @@ export interface MembershipOptions {
   readonly onGone: (reason: string) => void;
 }
 
-/** Staggers automatic changes: each member waits this many heartbeats longer than the previous member before it proposes one. */
+/** Staggers automatic changes: before proposing one, each live member waits this many heartbeats longer than the previous live member. */
 const heartbeatsBetweenMembers = 8;
 
-/** The maximum time to retry a change that keeps losing to other members' changes. It is below the 30-second timeout of CLI commands. */
+/**
+ * The maximum time to retry a change that keeps losing to other members' changes. This is less than the 30-second timeout of CLI commands.
+ */
 const changeMsMax = 25_000;
 
 /** Derives the next version of the cluster record from the current version. Throws if the change is not allowed. */
@@ -93,10 +95,10 @@ export class Membership {
   readonly levelRise: LevelRise;
   readonly #options: MembershipOptions;
   #record: ClusterRecord;
-  /** The latest version of the record known to this node, which may not have switched to it yet. */
+  /** The latest version of the record that this node knows of. The node may not have switched to it yet. */
   #latest: ClusterRecord;
   #taking: Promise<void> | undefined;
-  /** This node's proposals run sequentially, since concurrent proposals would outbid each other. */
+  /** This node's proposals run sequentially, since concurrent proposals would preempt each other's ballots. */
   #proposing: Promise<unknown> = Promise.resolve();
   /** Aborted as soon as this node switches to another version of the record. */
   #superseded = new AbortController();
@@ -111,8 +113,8 @@ export class Membership {
   /** When peers first rejected this node as a non-member, in monotonic time. Cleared once this node reaches a majority. */
   #strangerSinceMs: number | undefined;
   /**
-   * For each removed member, the monotonic time since which the cluster has waited for it to return: its last contact, or the start of this
-   * process.
+   * For each removed member, when the wait for its return began, in monotonic time: at the last contact with it, or else at the start of
+   * this process.
    */
   readonly #awaitedSinceMs = new Map<NodeId, number>();
   readonly #stopping = new AbortController();
@@ -176,9 +178,9 @@ export class Membership {
   }
 
   /**
-   * Handles a peer that rejects this node as a non-member. If the peer's record (`recordVersion`) is newer than this node's, this node was
-   * removed while it was unreachable, so it exits. The exception is when this node still reaches a majority of its known members. In that
-   * case the peer changed the membership without a majority, and now belongs to a different cluster.
+   * Handles a peer that rejects this node as a non-member. If the peer's record (`recordVersion`) is newer, this node was removed while it
+   * was unreachable. This node then exits. It keeps running only if it still reaches a majority of its known members. In that case the peer
+   * changed the membership without a majority, and now belongs to a different cluster.
    */
   unknownTo(peer: NodeId, recordVersion: number): void {
     if (recordVersion <= this.#latest.version) return;
@@ -189,8 +191,8 @@ export class Membership {
   }
 
   /**
-   * Called when `region` has removed this node's region. If a majority of the members is up, they shut down the whole region through a new
-   * version of the record (`RegionPeers.dueEdit`). Otherwise this node exits on its own.
+   * Called when another region (`region`) has removed this node's region. If a majority of the members is up, they shut down their whole
+   * region through a new version of the record (`RegionPeers.dueEdit`). Otherwise this node exits on its own.
    */
   givenUpBy(region: string): void {
     this.#endUnlessTogether(this.#endOfRegion(region));
@@ -198,7 +200,7 @@ export class Membership {
 
   #endOfRegion(by: string): string {
     const { here = '' } = this.#record.regions ?? {};
-    return `${this.#options.config.id} exits because ${by} has removed its region, ${here}, from the cluster`;
+    return `${this.#options.config.id} is exiting: region ${by} has removed this node's region (${here}) from the cluster`;
   }
 
   /** Shuts this node down after a grace period, unless a majority of the members is up. */
@@ -220,8 +222,8 @@ export class Membership {
   }
 
   /**
-   * Proposes the record that `edit` derives from the current one, and resolves once this node has switched to it. Runs `edit` again if
-   * another change won. Rejects with the errors of `edit`, and with `NO_MAJORITY`.
+   * Proposes the record that `edit` derives from the current record, and resolves once this node has switched to the new record. Runs
+   * `edit` again if another change won. Rejects with `NO_MAJORITY`, or with any error that `edit` throws.
    */
   async change(edit: RecordEdit): Promise<ClusterRecord> {
     const { config, clock, random } = this.#options;
@@ -246,7 +248,8 @@ export class Membership {
       if (this.#stopping.signal.aborted) throw this.#stoppedEarly();
       if (isLate()) throw this.#withoutMajority(this.#record);
       if (signal.aborted) failures = 0;
-      // Back off: a competing proposer needs about as long as this attempt took, and a higher ballot would preempt it.
+      // Back off. A competing proposer needs about as long as this attempt took, and retrying sooner with a higher ballot would preempt
+      // that proposer.
       const attemptMs = 1 + clock.monotonicNow() - startMs;
       const pauseMs = Math.min(
         config.timing.requestTimeoutMs,
@@ -450,7 +453,9 @@ export class Membership {
     return reply.kind === 'record' ? reply : undefined;
   }
 
-  /** Sends the record to all old and new members, and to removed members that are up. Resolves once this node has switched to it. */
+  /**
+   * Sends the record to all old and new members, and to removed members that are up. Resolves once this node has switched to the record.
+   */
   async #spread(base: ClusterRecord, record: ClusterRecord): Promise<void> {
     const awaited = (base.removed ?? []).filter(({ id }) => this.#options.isUp(id));
     const ids = new Set([...base.members, ...awaited, ...record.members].map(({ id }) => id));
@@ -507,8 +512,8 @@ export class Membership {
       if (gone !== undefined) return here((present) => left(present, gone.id));
       const done = record.removed?.find(({ id }) => this.#isAwaitedNoMore(id));
       if (done !== undefined) return here((present) => awaitedNoMore(present, done.id));
-      // A member whose disk was replaced can't vote until the record contains the new disk's id. Every new version updates the disk ids, so
-      // propose one, unless the record is still derived from the nodes file.
+      // A member whose disk was replaced can't vote until the record contains the new disk's id. Every new version of the record updates
+      // the disk ids. So propose a new version, unless the record is still derived from the nodes file.
       const isMember = record.members.some(({ id }) => id === voter.id);
       const lacksVote = !record.followsFile && isMember && !isEntitled(record, voter);
       return lacksVote ? here(withNextVersion) : undefined;
@@ -522,8 +527,8 @@ export class Membership {
   }
 
   /**
-   * True once the cluster can stop waiting for a removed member: it has returned and handed over its records, or has been unreachable for
-   * `awaitRemovedMs`.
+   * True once the cluster can stop waiting for a removed member: the member has returned and handed over its data, or has been unreachable
+   * for `awaitRemovedMs`.
    */
   #isAwaitedNoMore(id: NodeId): boolean {
     const { config, clock, conditionOf, isUp } = this.#options;

@@ -3,8 +3,8 @@
  *
  * This is not a leader election: every node accepts writes, so a brief disagreement loses no data. Each node gossips its choice, and the
  * highest term wins. The choice stays the same while any reachable node sees the named node as healthy. So clients are not redirected when
- * another node comes back, or when a single link breaks. Once no node sees it as healthy, any node with a quorum starts the next term and
- * names the first healthy node.
+ * another node comes back, or when a single link breaks. Once no node sees the named node as healthy, any node with a quorum starts the
+ * next term and names the first healthy node.
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
@@ -51,8 +51,8 @@ export function isConfirmed(choice: Choice, heard: readonly Choice[]): boolean {
 }
 
 /**
- * Whether a node reaches a quorum of the replicas of most partitions. Readiness is too strict here, because it requires all partitions: in
- * a large cluster with two nodes down no node is ready, although nearly all keys are available.
+ * Whether a node can reach a quorum of replicas for most partitions. Readiness would be too strict here, because it requires all
+ * partitions. In a large cluster with two nodes down, no node is ready, although nearly all keys are available.
  */
 export function reachesQuorum(
   placement: PlacementTable,

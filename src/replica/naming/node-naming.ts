@@ -1,8 +1,9 @@
 /**
- * Tracks the "named" node, which is the node advertised to clients (`choose-named.ts`). Notifies peers and frontends when it changes.
+ * Tracks the "named" node, which is the node advertised to clients (`choose-named.ts`). Notifies peers and frontends when a different node
+ * is named.
  *
- * Each node's choice is piggybacked on heartbeat replies. After any client has requested the named node, a node also announces each change
- * immediately, by making all peers probe it. Until then, no extra messages are sent.
+ * Each node's choice is piggybacked on heartbeat replies. Once any client has asked which node is named, a node also announces each change
+ * immediately, by asking all peers for a heartbeat probe. Until then, no extra messages are sent.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -53,7 +54,7 @@ export class NodeNaming implements NamingApi {
   #quorum:
     | { readonly placement: PlacementTable; readonly up: string; readonly isReached: boolean }
     | undefined;
-  /** The monotonic time until which peers may still send clients to this node after it has become unable to serve. */
+  /** After this node has become unable to serve, peers may still send clients to it until this monotonic time. */
   #shedsUntilMs = -Infinity;
   #cancelAnnouncement: CancelTimer | undefined;
   #onReviewed: (() => void) | undefined;
@@ -100,7 +101,7 @@ export class NodeNaming implements NamingApi {
     const nowMs = lasting.clock.monotonicNow();
     const up = new Map<NodeId, Naming | undefined>();
     for (const { id } of members) {
-      // Ignore a peer until it has reported its state. Otherwise a node that has just started could replace the named node.
+      // Ignore a peer until it has reported its state. Otherwise a node that has just started could needlessly name a different node.
       const condition = lasting.health.isUp(id, nowMs) ? lasting.health.conditionOf(id) : undefined;
       if (condition !== undefined || id === self) up.set(id, condition?.naming);
     }

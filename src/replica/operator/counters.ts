@@ -1,4 +1,4 @@
-/** An observer that stores counter values so that they can be read back. It forwards all logs and counts to the observer that it wraps. */
+/** An observer that stores counter values so that they can be read back. It also forwards all logs and counts to the wrapped observer. */
 
 import type { LogFields, LogLevel, Observer } from '../../ports/observer.ts';
 

@@ -117,7 +117,7 @@ export class KeyTracer {
     }
   }
 
-  /** Describes a stored copy. Undefined if it is the intent of an uncommitted transaction that would create the key. */
+  /** Describes a stored copy. Undefined if the copy is an uncommitted write intent for a key that did not exist before. */
   async #copyOf(stored: StoredRecord): Promise<TracedCopy | undefined> {
     const record = stored.isIntent ? await this.#resolvedRecord(stored) : stored;
     if (record === undefined) return undefined;

@@ -82,7 +82,8 @@ export class NodeOperator implements OperatorApi, CopiesWithOthers {
   async freezeLedgers(msMax: number): Promise<() => boolean> {
     const { replica, clock } = this.#options.present().nodeContext;
     const release = await replica.ledgerFreeze.begin(clock, msMax);
-    // A placement change replaces the `Replica`. The freeze of transaction commits does not apply to the new instance, so report failure.
+    // A placement change replaces the `Replica`, and transaction commits are not frozen on the new instance. So report failure in that
+    // case.
     return () => release() && this.#options.present().nodeContext.replica === replica;
   }
 }

@@ -2,9 +2,9 @@
  * A rate-limited log, which stays readable even if an operation fails ten thousand times a second.
  *
  * Lines with the same event and code are written at most once per `replicaLimits.logRepeatMs`, and the next line reports how many were
- * suppressed. While the event continues, the interval grows to `logRepeatMsMax`, so that a disk-full error that lasts for days does not use
- * up even more space. Counters are never suppressed, so monitoring sees every event. Events and codes are fixed names in the source, so the
- * table of latest lines stays small.
+ * suppressed. While the event continues, the interval grows to `logRepeatMsMax`. So a disk that stays full for days is not filled further
+ * by its own error messages. Counters are never suppressed, so monitoring sees every event. Events and codes are fixed names in the source,
+ * so the table of latest lines stays small.
  */
 
 import { replicaLimits } from '../replica-limits.ts';

@@ -1,9 +1,9 @@
 /**
  * Computes readiness: whether a read and a write with the configured quorums would succeed now, for every key.
  *
- * A read needs replicas that are authoritative ("vouch") for their partition, which means that they have lost no acknowledged write in it.
- * Fallback nodes are ignored for reads, because they count only if they hold a hint for the key, which can't be known in advance. With a
- * sloppy quorum, any writable node counts towards W. Peers report in their heartbeats whether they are authoritative and writable.
+ * A read needs replicas that are authoritative ("vouch") for their partition: they have lost no acknowledged write in that partition.
+ * Fallback nodes are ignored for reads. They count only if they hold a hint for the key, and that can't be known in advance. With a sloppy
+ * quorum, any writable node counts towards W. Peers report in their heartbeats whether they are authoritative and writable.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -11,7 +11,7 @@ import { fewestOwners } from '../../core/quorum.ts';
 import { holdersIn, type PlacementTable } from '../../core/ring/placement.ts';
 
 export interface Readiness {
-  /** True if clients should use this node. Full disks do not make it false, because writes would fail through any other node too. */
+  /** True if clients should use this node. Stays true when disks are full, because writes would then fail through any other node too. */
   readonly ready: boolean;
   readonly read: boolean;
   readonly write: boolean;
@@ -29,8 +29,8 @@ export interface ReadinessOptions {
   readonly refusal: string | undefined;
   readonly writeRefusal: string | undefined;
   /**
-   * The home region (to which writes are forwarded), if it is remote and unreachable. This makes `write` false, and does not affect
-   * `ready`.
+   * Set only if the home region (to which writes are forwarded) is remote and unreachable: the name of that region. Setting it makes
+   * `write` false, but does not affect `ready`.
    */
   readonly home?: string | undefined;
 }

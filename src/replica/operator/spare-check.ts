@@ -2,12 +2,12 @@
  * Checks whether this node can be stopped safely now, before an operator restarts, upgrades or drains it.
  *
  * Stopping is safe if clients would not be affected, which requires all of the following:
- * - Every other member is up and reaches all other members, is authoritative for all its partitions (has lost no acknowledged write), and
- *   can write to its disk without delay. Connectivity is checked because restarted members may have connected to this node, but not yet to
+ * - Every other member is up, can reach the rest, and can write to its disk without delay. It is also authoritative for all its partitions
+ *   (has lost no acknowledged write). Connectivity is checked because restarted members may have connected to this node, but not yet to
  *   each other.
  * - Both quorums can still be met for every partition.
- * - No node has a hint older than the longest time that a write can be in flight. This matters because hints count toward W and may be the
- *   only copy of a write that a replica lacks. Newer hints are ignored, so that a steady write load cannot keep the check from passing.
+ * - No node has a hint older than the longest time that a write can be in flight. Hints count towards W, so a hint may be the only copy of
+ *   a write. Newer hints are ignored, so that a steady write load cannot keep the check from passing.
  *
  * Two nodes that check at the same time may both pass, so restart nodes one at a time.
  *
@@ -88,7 +88,7 @@ export class SpareCheck {
     return { spare: waitingFor.length === 0, possible: true, waitingFor };
   }
 
-  /** The members that would stop together: this one, and the other workers of the same node. */
+  /** The members that would stop together: this member, and any other workers that run as part of the same node. */
   #leaving(): ReadonlySet<NodeId> {
     const { id, members } = this.#nodeContext.config;
     const own = members.find((member) => member.id === id)?.node;

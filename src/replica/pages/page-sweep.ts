@@ -1,11 +1,11 @@
 /**
- * Garbage collection of B+tree pages. A tree's dead (unreferenced) pages are deleted once they number half as many as its live pages, or
- * once its key is overwritten with a different value.
+ * Garbage collection of B+tree pages. A tree's dead (unreferenced) pages are deleted once there is about one dead page for every two live
+ * pages, or once the tree's key is overwritten with a different value.
  *
  * A replica can't determine the dead pages from its local version alone. Paxos may never choose that version, and the next version would
  * then be built on the previous version's pages. So the sweep first commits the newest version again in a new Paxos round. Once this node
- * holds the committed version, or a later one, the only live pages are those reachable from its root and those written by later versions.
- * All other pages are permanently dead.
+ * holds the committed version, or a later one, the only live pages are those reachable from the committed version's root and those written
+ * by later versions. All other pages are permanently dead.
  *
  * Each tree is read once after a restart or a membership change. After that, it is read only when its pages or its key have changed.
  */
@@ -45,7 +45,9 @@ type NextVisit = 'next-sweep' | 'changed' | 'floor-raised';
 /** A tree that needs no visit while its state stays the same. */
 interface SettledTree {
   readonly state: string;
-  /** The partition's tombstone GC watermark at the last visit; undefined if a change of the watermark needs no new visit. */
+  /**
+   * The partition's tombstone GC watermark at the last visit; undefined if the tree need not be visited again when the watermark changes.
+   */
   readonly floorMs: number | undefined;
 }
 
@@ -127,7 +129,7 @@ export class PageSweep {
     // watermark.
     if (root === undefined && replica.isArriving(tree)) return 'next-sweep';
     if (!replica.owns(token)) {
-      // Once the record has been handed over, its new replicas have the pages.
+      // This node is no longer a replica of the key. Once the record has been handed over, the new replicas have the pages.
       if (records.length === 0) await this.#store.pages.forget(tree, { live: [], until: endOf(Infinity) });
       return records.length === 0 ? 'next-sweep' : 'changed';
     }
@@ -139,7 +141,7 @@ export class PageSweep {
       if (pages <= live * (1 + deadShareMax) + deadMin) return isWhole ? 'changed' : 'next-sweep';
     }
     const [record, ...others] = records;
-    // Token collisions are so rare that the garbage of colliding keys is not collected.
+    // If several keys share the token, their dead pages are not collected. Such collisions are very rare.
     if (others.length > 0) return 'changed';
     let until = endOf(this.#store.floorOf(partition));
     let live: Awaited<ReturnType<WholeTrees['namesBelow']>> = [];
@@ -157,8 +159,8 @@ export class PageSweep {
   }
 
   /**
-   * Commits the key again in a new Paxos round. Returns the chosen version if this node holds that version or a later one. A version is
-   * chosen once a quorum has it, so it may not have reached the local disk yet.
+   * Commits the key's value again in a new Paxos round. Returns the chosen version, provided that this node holds that version or a later
+   * one. A version is chosen as soon as a quorum has it, so it may not have reached the local disk yet.
    */
   async #decided(key: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
     const { agreement, config, clock, homes } = this.#nodeContext;

@@ -2,8 +2,8 @@
  * Batches RPCs, so that each peer receives one message even if the keys belong to different replica sets.
  *
  * Quorums, hints and hedging are tracked per replica set, so callers make one call per set. A nine-node cluster already has 84 sets. Calls
- * made inside `together` are queued, and merged per peer when it returns (joined-request.ts). Each caller receives its part of the reply.
- * No call is delayed to wait for further calls. A call that is not merged is encoded once for all its peers.
+ * made inside `together` are queued, and are merged per peer when `together` returns (joined-request.ts). Each caller receives its part of
+ * the reply. No call is delayed to wait for further calls. A call that is not merged is encoded once for all its peers.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -27,7 +27,7 @@ interface Call {
   readonly onLateReply: OnLateReply | undefined;
 }
 
-/** The calls merged into one message, in the order in which their keys appear in it. */
+/** The calls that are merged into one message, in the same order as their keys in that message. */
 interface Batch {
   readonly peer: NodeId;
   readonly request: JoinedRequest;
@@ -79,7 +79,7 @@ export class BatchedCalls implements PeerCalls {
     }
   }
 
-  /** Sends the calls, merged per peer. Each batch is sent in place of its first call, so each peer receives the calls in order. */
+  /** Sends the calls, merged per peer. Batches are sent in the order of their first calls, so each peer receives the calls in order. */
   #sendByPeer(calls: readonly Call[]): void {
     const ofPeers = new Map<NodeId, Batch[]>();
     const begun = calls.map((call) => call.peers.flatMap((peer) => this.#addTo(ofPeers, peer, call)));

@@ -4,8 +4,8 @@
  * The table is a ring buffer indexed by sequence number. A number is skipped if an older call still occupies its slot.
  *
  * A `Map` would work, but burdens the garbage collector. With tens of thousands of short-lived entries, its hash table is rebuilt
- * constantly. Each old table references the next, so once a table reaches the old generation, every later call survives until the next full
- * collection. On a busy node, this caused a third of all allocated memory to be copied twice needlessly.
+ * constantly. Each discarded hash table references its replacement. So once one of them reaches the old generation, every later call
+ * survives until the next full collection. On a busy node, this caused a third of all allocated memory to be copied twice needlessly.
  */
 
 const placesMin = 64;
@@ -49,7 +49,7 @@ export class CallTable<Call extends { readonly sequence: number }> {
     return calls.sort((left, right) => this.#ageOf(right) - this.#ageOf(left));
   }
 
-  /** The number of sequence numbers issued since this call's, modulo 2^32. */
+  /** How many sequence numbers have been issued since this call was made, modulo 2^32. */
   #ageOf(call: Call): number {
     return (this.#sequence - call.sequence) >>> 0;
   }

@@ -6,11 +6,11 @@
  * is the right one, since addresses are reused. The node adopts a member's id in two cases:
  *
  * - The two nodes have met before: either node remembers the other's disk generation (a random id of the data directory).
- * - This node has never met that member, and each has reached the other at its configured address. A stale address works in one direction
- *   only.
+ * - This node has never met that member, and each has reached the other at its configured address. With a stale address, only one of the
+ *   two directions would work.
  *
- * If this node remembers a different disk generation for that member, and the member does not know this node, then this node's data belongs
- * to another cluster. In that case it does not join.
+ * This node does not join if it remembers a different disk generation for that member, and the member does not know this node. In that
+ * case, this node's data belongs to another cluster.
  *
  * An adopted id is persisted only later, when the cluster record that contains it arrives. If the node crashes before then, it adopts the
  * id again.

@@ -1,9 +1,9 @@
 /**
  * Decides when and how often a read is hedged by asking one more replica ("The Tail at Scale", Dean and Barroso 2013).
  *
- * A read is hedged after the 98th percentile of reply latency. At most `hedgeShare` of all reads may be hedged; otherwise a cluster that is
- * slow as a whole would slow itself down further. Asking another replica in place of a node that is suspected to be down does not count as
- * a hedge. New reads avoid such nodes, so this affects only reads in flight.
+ * A read is hedged once it has waited longer than the 98th percentile of reply latency. At most `hedgeShare` of all reads may be hedged;
+ * otherwise a cluster that is slow as a whole would slow itself down further. Asking another replica in place of a node that is suspected
+ * to be down does not count as a hedge. New reads avoid such nodes, so this exemption applies only to reads that are already in flight.
  */
 
 import { replicaLimits } from '../replica-limits.ts';

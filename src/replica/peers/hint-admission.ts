@@ -1,9 +1,9 @@
 /**
  * Rate-limits hints for a replica that is up, with one token bucket per replica.
  *
- * A replica that is down gets a hint for every write that it misses. For a replica that is up but overloaded, that would double its load,
- * with hints for timed-out writes that it may have stored anyway. So such a replica gets at most `replicaLimits.hintsPerSecondWhileUp`
- * hints per second, and anti-entropy repairs the remaining writes.
+ * A replica that is down gets a hint for every write that it misses. Doing the same for a replica that is up but overloaded would double
+ * its load: it would get a hint for each write that timed out, although it may have stored that write. So such a replica gets at most
+ * `replicaLimits.hintsPerSecondWhileUp` hints per second, and anti-entropy repairs the remaining writes.
  */
 
 import type { NodeId } from '../../core/config.ts';

@@ -33,12 +33,12 @@ export interface JoiningTerms {
 }
 
 /**
- * Timeouts and age limits that differ by at most this much count as equal: requests that are created together read the clock at slightly
+ * Timeouts and age limits count as equal if they differ by at most this much. Requests that are created together read the clock at slightly
  * different times.
  */
 const sameMs = 2;
 
-/** Whether a request can be joined with others. A traced request never is, because it needs its own span. */
+/** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span. */
 export function isJoinable(request: Request & Traced): request is JoinableRequest {
   const { kind } = request;
   const isOfKeys = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
