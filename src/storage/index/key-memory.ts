@@ -2,9 +2,9 @@
  * A set-associative cache of the keys of recent log entries, so that most lookups need not read a key from the log to compare it.
  *
  * Distinct keys may have the same token (key hash). But a version id, which consists of a timestamp and an actor (the writing node),
- * identifies one write, and that write has one key. So a cached key is valid for every index slot with the same token and version id. It
- * stays cached until a new key in its set overwrites it. The cache is bounded and off-heap, like `replica/arrival-memory.ts`. Long keys are
- * not cached, because one more log read adds little to their cost.
+ * identifies one write, and that write has one key. So a cached key is valid for every index slot with the same token and version id. A key
+ * stays cached until a new key in the same set overwrites it. The cache is bounded and off-heap, like `replica/arrival-memory.ts`. Long
+ * keys are not cached, because one more log read adds little to their cost.
  */
 
 import { copyShort, equalRanges } from '../../core/bytes.ts';
@@ -14,14 +14,14 @@ import type { Token } from '../../core/ring/token.ts';
 
 /**
  * 32-bit words per cache slot: the first five words of an index slot (token and version), one word for the actor and the key length, and
- * then the key. A slot is the size of a CPU cache line, so a lookup costs one cache miss.
+ * then the key. A cache slot is the size of a CPU cache line, so a lookup costs one CPU cache miss.
  */
 const slotWords = 16;
 const keyOffset = 24;
 const keyBytesMax = 4 * slotWords - keyOffset;
 /**
- * Slots per set; a token may occupy any slot of its set. When half full, a direct-mapped cache would evict a fifth of the keys, and a
- * four-way cache one in fifty. Each evicted key costs a log read the next time it is written.
+ * Slots per set; a token may occupy any slot of its set. More slots per set mean fewer evictions: when half full, a direct-mapped cache
+ * would evict one key in five, and a four-way cache one in fifty. Each evicted key costs a log read the next time it is written.
  */
 const ways = 8;
 /** Initial number of slots. It is small because simulations start thousands of nodes. */

@@ -36,7 +36,7 @@ export class ByteRing {
     return this.#end;
   }
 
-  /** Appends at most `capacity` bytes. The caller must not pass more. */
+  /** Appends `bytes`, which must not be longer than `capacity`. */
   append(bytes: Uint8Array): void {
     this.#grow(this.#end + bytes.length);
     const at = this.#end % this.capacity;
@@ -79,8 +79,8 @@ export class ByteRing {
   }
 
   /**
-   * Grows the buffer to hold `bytes`, up to `capacity`. It grows only before it first wraps around, so a plain copy preserves all
-   * positions.
+   * Grows the buffer to hold `bytes`, up to `capacity`. The buffer reaches its full size before it first wraps around, so a plain copy
+   * preserves all positions.
    */
   #grow(bytes: number): void {
     const length = this.#ring.length;

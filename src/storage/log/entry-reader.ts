@@ -1,8 +1,8 @@
 /**
  * Reads log entries from their segments, and verifies them against their checksums.
  *
- * Key comparison is the one exception. If the key on disk matches, the checksum is skipped, because those bytes are not returned to a
- * client. A mismatch may be due to a flipped bit, which would make one key look like two, so the reader then verifies the whole entry.
+ * Key comparisons skip the checksum if the key on disk matches, because the bytes read are not returned to a client. If the keys differ,
+ * the reader verifies the whole entry, because a flipped bit could make one key look like two.
  */
 
 import { takeBytes } from '../../core/byte-pool.ts';
@@ -96,8 +96,8 @@ export class EntryReader {
   }
 
   /**
-   * Reads the expiry time of the record at `place`; undefined if it is unreadable. Large records are not verified, because reading them
-   * whole would block the merge that needs the time. Client reads use `record`, which always verifies.
+   * Reads the expiry time of the record at `place`; undefined if the record is unreadable. A large record is not verified, because reading
+   * all of it would block the merge that needs the expiry time. Client reads use `record`, which always verifies.
    */
   expirySync(place: EntryPlace, nameLength: number): number | undefined {
     const { segment, offset, length } = place;

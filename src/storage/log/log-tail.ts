@@ -1,9 +1,9 @@
 /**
  * An in-memory cache of the log's tail, the most recently written bytes.
  *
- * Clients often read a record just after writing it, and for a small record the system call costs about as much as the rest of the read
- * path. All segments share one ring buffer, and each batch is copied into it once. Large batches are not cached: they would evict thousands
- * of small entries, and one more system call hardly matters for a large value.
+ * Clients often read a record just after writing it, and for a small record the read system call costs about as much as the rest of the
+ * read path. All segments share one ring buffer, and each batch is copied into it once. Large batches are not cached: they would evict
+ * thousands of small entries, and one more system call hardly matters for a large value.
  *
  * Only single-key reads use the cache. Scrubs, compaction, and rereads of corrupt entries must read from the disk.
  */

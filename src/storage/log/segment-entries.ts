@@ -1,7 +1,7 @@
 /**
  * Iterates over the entries of a sealed log segment that was intact when it was written or recovered.
  *
- * Corruption aborts the iteration with `LOG_CORRUPT`, since a segment must only be rewritten from valid entries.
+ * Corruption aborts the iteration with `LOG_CORRUPT`, because compaction must copy only valid entries.
  */
 
 import { readUint32 } from '../../core/bytes.ts';
@@ -47,8 +47,8 @@ export function segmentParts(segment: Segment, options: SegmentWalk): AsyncGener
 }
 
 /**
- * Yields only the entries at `offsets`, which must be ascending, and verifies each entry separately. Their exact log sequence numbers are
- * unknown, so the reported numbers are ascending lower bounds.
+ * Yields only the entries at `offsets`, which must be ascending, and verifies each entry separately. The entries' exact log sequence
+ * numbers are unknown, so each part reports a lower bound. These bounds still increase from part to part.
  */
 export function segmentPartsAt(
   segment: Segment,
