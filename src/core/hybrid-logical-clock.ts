@@ -50,8 +50,8 @@ export class HybridLogicalClock {
   }
 
   /**
-   * Issues `count` consecutive timestamps within one millisecond, all greater than any earlier timestamp, and returns the first. Returns
-   * undefined and changes nothing if they would be later than `limitMs`, because peers would refuse them.
+   * Issues `count` consecutive timestamps and returns the first. They all fall in one millisecond, and are greater than any earlier
+   * timestamp. If they would be later than `limitMs`, returns undefined and changes nothing, because peers would refuse such timestamps.
    */
   mint(nowMs: number, limitMs: number, count = 1): HlcTime | undefined {
     const first = this.#successor(nowMs, count);

@@ -5,18 +5,19 @@
  * is reused only if the disk has no record of the earlier start. So an earlier incarnation, or the same incarnation with a different nonce,
  * reveals a disk that was lost, restored from an older copy, or cloned to a second machine.
  *
- * A node that is restored from a copy made after its latest start presents the next incarnation, just as after an ordinary restart. This
- * case is detected by the length of the log. The entry count only grows, even across restarts, so a count lower than peers have seen means
- * that the log has lost its tail. Entries are counted per disk generation (`replica/peers/node-identity.ts`); a new generation restarts the
- * count.
+ * If a disk is restored from a copy made after the node's latest start, the node presents the next incarnation, as it would after an
+ * ordinary restart. This case is detected by the length of the log. The entry count only grows, even across restarts. If it is lower than a
+ * count that peers have seen, the log has lost its tail. Entries are counted per disk generation (`replica/peers/node-identity.ts`); a new
+ * generation restarts the count.
  *
  * In all these cases the disk may lack acknowledged writes, so the node's "not found" replies are not trusted until it has synced with the
- * other replicas. Limitation: a copy that is written to and restarted before it connects to any peer may pass this check.
+ * other replicas. Limitation: a node that runs on a copied disk may pass this check if it accepts writes and restarts before it connects to
+ * any peer.
  */
 
 /** One start of a node. Both fields are unsigned 32-bit integers. */
 export interface NodeLife {
-  /** The number of times that the node has started. It is persisted before it is used. */
+  /** The number of times that the node has started. The number is saved to disk before it is used. */
   readonly incarnation: number;
   /** A random nonce for each start. */
   readonly life: number;
@@ -28,7 +29,7 @@ export interface LogMark {
    * Identifies the disk whose entries are counted. A lost or rolled-back disk gets a new generation. For the format, see `isGeneration`.
    */
   readonly generation: string;
-  /** The node's latest incarnation known to a peer when this generation began; 0 for the first generation of a disk. */
+  /** The node's latest incarnation that a peer knew of when this generation began; 0 for the first generation of a disk. */
   readonly since: number;
   /** Number of durable entries in the log, counted across restarts; at most `logEntriesMax`. */
   readonly entries: number;
@@ -90,7 +91,7 @@ export function describeLife({ incarnation, life }: NodeLife): string {
   return `incarnation ${incarnation} (id ${life.toString(16).padStart(8, '0')})`;
 }
 
-/** Describes the known incarnation that caused the refusal of `claimed`: `incarnation 7 (id 1f3a09bc), whose log …`. */
+/** Describes the known incarnation, for a message that explains why `claimed` was refused: `incarnation 7 (id 1f3a09bc), whose log …`. */
 export function describeKnownLife(known: NodeLife, claimed: NodeLife): string {
   const isLog = claimed.incarnation > known.incarnation;
   return describeLife(known) + (isLog ? ', whose log has entries that this disk lacks' : '');

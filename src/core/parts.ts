@@ -23,9 +23,9 @@ export function afterParts<Result, Next>(
 }
 
 /**
- * This function is declared at top level, because a nested generator function would be created anew on each call. V8 would give each
- * instance a hidden class, which keeps the call's variables alive until the next full garbage collection. A getter in an object literal has
- * the same effect.
+ * This function is declared at top level, because a nested generator function would be created anew on each call. V8 would give each such
+ * function its own hidden class, which keeps the call's variables alive until the next full garbage collection. A getter in an object
+ * literal has the same effect.
  */
 function* partsBefore<Result, Next>(work: Parts<Result>, next: (result: Result) => Next): Parts<Next> {
   return next(yield* work);

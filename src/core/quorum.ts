@@ -1,13 +1,14 @@
 /**
  * Quorum arithmetic: decides when enough replicas of a key have replied.
  *
- * A key has two sets of owners (replicas): `before` and `after` its partition moves. Every quorum must be met in both sets (joint
- * consensus: Ongaro and Ousterhout 2014, §6). If the partition is not moving, the two sets are equal, so callers need no special case.
+ * A key has two sets of owners (replicas). `before` holds the owners before the key's partition moves, and `after` holds the owners after
+ * the move. Every quorum must be met in both sets (joint consensus: Ongaro and Ousterhout 2014, §6). If the partition is not moving, the
+ * two sets are equal, so callers need no special case.
  *
  * Like Riak's `riak_kv_get_core`, these classes only count replies. They send no messages and set no timers; their callers decide which
  * node to contact next.
  *
- * A replica's reply is authoritative if the replica has lost no acknowledged write in the partition, so that its "not found" can be
+ * A replica's reply is authoritative if the replica has lost no acknowledged write in the partition. Only then can its "not found" be
  * trusted. A fallback is a node that stands in for an unreachable owner in a sloppy quorum.
  */
 
@@ -33,8 +34,8 @@ export function jointOwners(before: readonly NodeId[], after = before): Holders 
 }
 
 /**
- * Two node counts packed into one number: the set `before` in the low 16 bits, and `after` in the high 16. Adding or subtracting
- * such numbers updates both counts without allocating, which matters because every write counts its replies.
+ * Two node counts packed into one number: the count for `before` in the low 16 bits, and the count for `after` in the high 16. Adding or
+ * subtracting such numbers updates both counts without allocating. This matters because replies are counted for every write.
  */
 export type BothCounts = number;
 
@@ -77,7 +78,7 @@ export class OwnerTallies {
     this.#open = new Array<number>(requests).fill(before.length * inBefore + after.length * inAfter);
   }
 
-  /** The number of acknowledgements, in the set that has fewer. */
+  /** The number of acknowledgements from `before` or from `after`, whichever is smaller. */
   agreed(index = 0): number {
     return fewest(this.#agreed[index] ?? 0);
   }
@@ -126,7 +127,7 @@ export interface ReadAnswer {
  * Tally of one read. It counts authoritative replies towards R, and tracks the newest version and the stale replicas.
  *
  * Only the owners in `before` are authoritative for earlier writes. But R of the owners in `after` must also hold the version that a read
- * returns, or a later read might not find it.
+ * returns. Otherwise a later read might not find that version.
  */
 export class ReadTally {
   readonly required: number;
@@ -158,12 +159,17 @@ export class ReadTally {
     return countBefore(this.#count([answer])) > 0;
   }
 
-  /** Records a version as the newest if it is newer than all seen so far. It may be a merge of several replies that no node stores yet. */
+  /**
+   * Records a version as the newest if it is newer than all seen so far. The version may be the result of merging several replies, so it is
+   * possible that no node stores it yet.
+   */
   expect(joined: VersionDigest): void {
     if (this.#newest === undefined || compareVersions(joined, this.#newest) > 0) this.#newest = joined;
   }
 
-  /** Records that a replica has acknowledged a version. The replica now counts as holding it, unless it had reported a newer version. */
+  /**
+   * Records that a replica has acknowledged a version. The replica now counts as holding that version, unless it had reported a newer one.
+   */
   confirm(from: NodeId, version: VersionDigest): void {
     const held = this.#answers.get(from)?.digest;
     const isNewer = held !== undefined && compareVersions(held, version) > 0;
@@ -171,8 +177,8 @@ export class ReadTally {
   }
 
   /**
-   * Forgets a version that a replica refused as older than its tombstone GC watermark. Replies with that version are then treated as empty
-   * and non-authoritative.
+   * Forgets a version that a replica refused because the version is older than the tombstone GC watermark. Replies with that version are
+   * then treated as empty and non-authoritative.
    */
   discard(version: VersionDigest): void {
     this.#newest = undefined;

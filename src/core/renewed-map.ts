@@ -3,10 +3,13 @@
  *
  * As entries are added and deleted, V8 repeatedly reallocates a `Map`'s hash table, and each old table points to its successor. Once one
  * table reaches the old generation, all later entries stay in memory until the next full garbage collection, even after they are deleted.
- * So this class moves the live entries to a new `Map` before that happens.
+ * This class moves the live entries to a new `Map` before a table gets that old.
  */
 
-/** Minimum insertions before the `Map` is replaced: enough to amortise the copy, but too few for a table to reach the old generation. */
+/**
+ * The minimum number of insertions before the `Map` is replaced. It is high enough to amortise the copy, and low enough that no table
+ * reaches the old generation.
+ */
 const additionsMin = 64;
 
 export class RenewedMap<Key, Value> implements Pick<Map<Key, Value>, 'get' | 'has' | 'delete' | 'size'> {

@@ -1,9 +1,9 @@
 /**
  * Tombstone garbage collection: decides which versions the replicas of a partition may drop.
  *
- * The tombstone floor is a timestamp up to which all replicas durably hold the same versions, and no node can deliver another version
- * (docs/decisions/0012-deletes-need-no-timer.md). So a tombstone below the floor is no longer needed, and each replica may drop it at any
- * time. From then on, the replica refuses versions older than the floor.
+ * The tombstone floor is a timestamp (docs/decisions/0012-deletes-need-no-timer.md). Up to the floor, all replicas durably hold the same
+ * versions, and no node has any other version left to deliver. So a tombstone below the floor is no longer needed, and each replica may
+ * drop it at any time. From then on, the replica refuses versions older than the floor.
  *
  * Expiry times are compared with the floor, not with a wall clock, so all replicas drop the same versions.
  */
@@ -18,7 +18,10 @@ export function isBelowFloor(version: Pick<VersionDigest, 'dot'>, floorMs: numbe
   return version.dot.wallMs <= floorMs;
 }
 
-/** Whether a version can be dropped without changing any read: it is at or below the floor, and is a tombstone or had expired by then. */
+/**
+ * Whether a version can be dropped without affecting any read. The version must be at or below the floor. It must also be a tombstone, or
+ * have an expiry time at or below the floor.
+ */
 export function isCollectable(
   version: Pick<VersionDigest, 'dot' | 'tombstone' | 'expiresAtMs'>,
   floorMs: number,

@@ -55,7 +55,7 @@ export function problemWithCaches(
       return `${name} has keys under ${JSON.stringify(sibling.prefix)}, which keep siblings and must not be evicted`;
     const group = groups.find((each) => each !== '{}' && prefix.startsWith(each));
     if (group !== undefined)
-      return `${name} has keys of the group ${JSON.stringify(group)}, which is stored as one value, so its keys cannot be evicted separately`;
+      return `${name} has keys of the group ${JSON.stringify(group)}; a group is stored as one value, so its keys cannot be evicted separately`;
   }
   return undefined;
 }

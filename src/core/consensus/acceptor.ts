@@ -1,9 +1,9 @@
 /**
- * The Paxos acceptor's rules. They decide whether a replica may promise a ballot or store a version, given what it has already promised and
- * accepted for the key. docs/internals/consensus.md specifies the rules, and test/model model-checks them.
+ * The Paxos acceptor's rules. They decide whether a replica may promise a ballot or store a version, given what the replica has already
+ * promised and accepted for the key. docs/internals/consensus.md specifies the rules, and test/model model-checks them.
  *
  * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain (non-consensus) writes share the register: a replica
- * applies them by last write wins until it has promised or accepted a ballot. Every rule orders versions by ballot alone.
+ * merges them by last-write-wins until it has promised or accepted a ballot. Every rule orders versions by ballot alone.
  *
  * All functions are pure. Each `judge…` function returns a nack, or undefined if the replica may proceed.
  *
@@ -40,7 +40,9 @@ export interface AcceptorState {
   readonly floorMs: number;
   /** The eviction cutoff of the key's cache: versions at or below it are evicted. 0 if the key is not in a cache. */
   readonly cutoffMs: number;
-  /** True while the replica is recovering lost data in this partition. No proposer on this node builds on the local copy meanwhile. */
+  /**
+   * True while the replica is recovering lost data in this partition. During that time, no proposer on this node builds on the local copy.
+   */
   readonly isRebuilding?: boolean;
 }
 
@@ -58,8 +60,8 @@ export interface FastProposal {
   /** The version from which the proposer computed the new version; undefined if the proposer holds no version. */
   readonly base: Ancestor | undefined;
   /**
-   * True for an intent, or for a tombstone that a round rewrites unchanged. If the key is absent, such a version must record the cache's
-   * eviction cutoff, which the proposer may not know.
+   * True for an intent, or for a tombstone that a round rewrites unchanged. If the key is absent and has a cache's prefix, such a version
+   * must record the cache's eviction cutoff. The proposer may not know that cutoff.
    */
   readonly mayKeepAbsent?: boolean;
 }
@@ -84,9 +86,9 @@ export function judgeAccept(state: AcceptorState, ballot: Dot): Nack | undefined
 }
 
 /**
- * The fast path: both phases in one message. The proposer computed its version from `base`, its local copy, without a prepare. So this
- * replica accepts only if a prepare would have revealed nothing new: no later version, no promise to another proposer, and no possibility
- * that a later tombstone has been purged.
+ * The fast path: both phases in one message. The proposer computed its version from `base`, its local copy, without a prepare. This replica
+ * therefore accepts only if a prepare would have revealed nothing new. It must hold no later version and no promise to another proposer,
+ * and it must be certain that it has not purged a later tombstone.
  */
 export function judgeFastAccept(
   state: AcceptorState,
@@ -113,20 +115,21 @@ export function judgePlainWrite(state: AcceptorState): Nack | undefined {
 }
 
 /**
- * A repair delivers a version from another replica. It is treated as an accept of that version's ballot, except in two cases that only a
- * Paxos round can decide:
+ * A repair delivers a version from another replica. The repair is treated as a Paxos accept of that version's ballot, except in two cases
+ * that only a Paxos round can decide:
  * - A later plain version would replace a consensus version on which a proposer may be building.
  * - This replica may have promised a higher ballot before it crashed.
  *
- * A replica that is recovering lost data accepts the version in both cases. The round might need its vote, and it cannot vote until it has
- * received these versions.
+ * A replica that is recovering lost data accepts the version in both cases. Waiting for a round could deadlock: the round might need this
+ * replica's vote, and the replica cannot vote until it has received these versions.
  */
 export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
   const { held, floorMs } = state;
   const { dot, agreed } = version;
   if (!isAboveHeld(state, dot) || state.isRebuilding === true) return belowPromise(state, dot);
   if (!agreed && held?.agreed === true && dot.wallMs > floorMs) {
-    // For an intent, promising the ballot just above it is enough: the round that replaces the intent also resolves its transaction.
+    // For an intent, it is enough to promise the ballot just above the intent. The round that replaces the intent also resolves its
+    // transaction.
     const above = dotAfter(held.isIntent ? held.dot : dot);
     return { ...claimed(reservedAgainst(held, dot) ?? above), needsRound: true };
   }
@@ -154,8 +157,8 @@ export interface Standing {
    */
   readonly vouches: boolean;
   /**
-   * True if the replica is joining the partition. It may vote without knowing past promises, because a quorum of the existing replicas is
-   * also required until it has all the data.
+   * True if the replica is joining the partition. Such a replica may vote without knowing past promises. This is safe because every
+   * decision also needs a quorum of the existing replicas until the new replica has all the data.
    */
   readonly isPending: boolean;
 }
@@ -169,7 +172,10 @@ export function dotAfter(dot: Dot): Dot {
   return { ...dot, counter: Math.min(hlcCounterMax, dot.counter + 1) };
 }
 
-/** A promise stays in force until the replica holds a version with at least its ballot, or the tombstone floor has passed it. */
+/**
+ * Returns the promise if it is still in force. A promise ends when the replica stores a version with an equal or higher ballot, or when the
+ * tombstone floor reaches the promised ballot.
+ */
 function standingPromise(state: AcceptorState): Dot | undefined {
   const { promised, floorMs } = state;
   return promised !== undefined && promised.wallMs > floorMs && isAboveHeld(state, promised)

@@ -1,10 +1,10 @@
 /**
- * Decides whether a Paxos round incorporates a late write: a plain (non-consensus) write that is delivered from a hint after the replicas
- * have promised or accepted a ballot for its key (docs/internals/consensus.md).
+ * Decides whether a Paxos round incorporates a late write (docs/internals/consensus.md). A late write is a plain (non-consensus) write that
+ * is delivered from a hint after the replicas have promised or accepted a ballot for its key.
  *
  * Comparing ballots is not enough, because a round may rewrite an old value unchanged under a new ballot. So the late write's timestamp is
- * compared with the time at which a client last wrote the key. If the late write is newer, then any later versions are only such rewrites.
- * The write is then inserted into the key's history at its own timestamp, and the round builds on it.
+ * compared with the time at which a client last wrote the key. If the late write is newer, every version with a higher ballot must be such
+ * a rewrite. The late write is then inserted into the key's history at its own timestamp, and the round builds on that write.
  */
 
 import { compareTimes } from '../hybrid-logical-clock.ts';
@@ -30,11 +30,14 @@ export interface Prepared {
   /** The version with the highest ballot; undefined if the key is absent or evicted. */
   readonly base: VersionWithHistory | undefined;
   /**
-   * The highest tombstone GC watermark in the replies. The watermark never passes an undelivered hint, so a write below it must come from a
-   * rolled-back disk.
+   * The highest tombstone GC watermark in the replies. The watermark never passes an undelivered hint, so a late write below the watermark
+   * must come from a rolled-back disk.
    */
   readonly floorMs: number;
-  /** The highest cache eviction cutoff in the replies. If the key is absent, it may have had a write up to this time that was evicted. */
+  /**
+   * The highest cache eviction cutoff in the replies. If the key is absent, a write with a timestamp up to this cutoff may have been
+   * evicted.
+   */
   readonly cutoffMs: number;
 }
 
@@ -54,8 +57,9 @@ export function adoptLateWrite(
   const valueWritten = base.history?.valueWritten;
   if (!late.tombstone || valueWritten === undefined || compareTimes(written, valueWritten) <= 0)
     return undefined;
-  // Since this late delete, clients have only changed the expiry. That has no effect on a deleted key, so the delete still applies. Keep
-  // the expiry updates in the history so that they are not retried, and keep `written` so that it never decreases.
+  // After this late delete was issued, clients changed only the key's expiry. An expiry update has no effect on a deleted key, so the
+  // delete still applies. Keep the expiry updates in the history so that they are not retried, and keep `written` so that it never
+  // decreases.
   const older = withAncestor(ancestors.slice(1), ancestorOf(dot), isWhole);
   const history = {
     ancestors: older.slice(0, ancestorsMax),
@@ -67,7 +71,10 @@ export function adoptLateWrite(
   return { dot: { wallMs: base.wallMs, counter: base.counter, actor: base.actor }, history };
 }
 
-/** Inserts an ancestor in timestamp order. A history must have no gaps, so nothing is appended to the old end of a truncated history. */
+/**
+ * Inserts an ancestor in timestamp order. If the history is truncated, an ancestor older than all its entries is left out, because a
+ * history must have no gaps.
+ */
 function withAncestor(
   ancestors: readonly Ancestor[],
   added: Ancestor,

@@ -1,4 +1,4 @@
-/** Validates the list of key group names, and changes to that list. A change must not move any key out of its group. */
+/** Validates the list of key group names, and validates any change to that list. A change must not move any key out of its group. */
 
 import { byTag } from './named-groups.ts';
 
@@ -12,7 +12,7 @@ export function problemWithNames(names: readonly string[]): string | undefined {
     if (names.indexOf(name) !== index) return `has ${JSON.stringify(name)} twice`;
     if (name === byTag || name === '') continue;
     if (name.length > nameLengthMax || !name.isWellFormed())
-      return `has a name of ${name.length} characters; at most ${nameLengthMax} are allowed`;
+      return `has a name of ${name.length} characters; a name must be valid Unicode of at most ${nameLengthMax} characters`;
     if (name.includes('{'))
       return `has ${JSON.stringify(name)}, but "{" is allowed only in the name "${byTag}", which groups keys by hash tag`;
     if (/^@db(?:[1-9]|1[0-5])\//.test(name))

@@ -16,17 +16,23 @@ export interface PageLimits {
   readonly pageBytesMax: number;
   /** Maximum size of an inline value. A larger value gets its own page, so that editing a neighbouring entry does not rewrite it. */
   readonly inlineBytesMax: number;
-  /** Up to this size, the root page holds all entries with their values. If absent, the root is split like any other page. */
+  /**
+   * If the whole tree fits in a root page of this size, the root is not split and all values stay inline. Without this limit, the root is
+   * split like any other page.
+   */
   readonly rootBytesMax?: number;
 }
 
-/** A page below `shortShare` of the size limit is merged with its neighbour, if the result is at most `joinedShareMax` of the limit. */
+/**
+ * A page smaller than `shortShare` of the size limit is merged with its neighbour, unless the merged page would exceed `joinedShareMax` of
+ * the limit.
+ */
 const shortShare = 1 / 4;
 const joinedShareMax = 3 / 4;
 /** Minimum number of children of an inner page. With only one, each tree level would have as many pages as the level below. */
 const branchesMin = 2;
 
-/** Where entries are being inserted. If a tree grows at one end, a split fills all resulting pages except the page at that end. */
+/** Where entries are being inserted. If a tree grows at one end, a split leaves free space only in the page at that end. */
 export type GrowsAt = 'start' | 'end' | 'within';
 
 function pageLength(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inlineBytesMax'>): number {

@@ -1,7 +1,7 @@
 /**
  * The keys of the B+trees that store large collections, encoded so that byte order equals logical order.
  *
- *   by name    u32 hash of the name, name. The hash spreads out elements added together, and serves as a stateless scan cursor
+ *   by name    u32 hash of the name, name. The hash spreads out elements that are added together, and serves as a stateless scan cursor
  *   by score   8 bytes of the score, member
  */
 

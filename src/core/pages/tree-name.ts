@@ -4,8 +4,8 @@
  *
  *   .tree <16 hexadecimal digits of the token> <24 hexadecimal digits of the version id>
  *
- * A store keeps the pages in a key space with this name. This cannot collide with other key spaces, which are named after nodes, because
- * node ids cannot begin with a period.
+ * A store keeps the pages in a key space with this name. Other key spaces are named after nodes. A node id cannot begin with a full stop,
+ * so the names cannot collide.
  */
 
 import { textOfToken, type Token } from '../ring/token.ts';

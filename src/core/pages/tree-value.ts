@@ -1,6 +1,6 @@
 /**
- * A large collection is stored as a B+tree. The value in its record holds only the root pages, in this format. All other pages are
- * stored separately, under their page names (storage/store.ts).
+ * A large collection is stored as a B+tree. Only the root pages are in the value of the collection's record. All other pages are stored
+ * separately, under their page names (storage/store.ts). The value has this format:
  *
  *   0  u8   format, 1
  *   1  u8   number of roots
@@ -8,8 +8,8 @@
  *   4       version that created the tree (12 bytes, page-name.ts)
  *  16       roots: u32 length, page
  *
- * A sorted set has two roots: one ordered by member and one by score. The id of the creating version separates the pages of this tree
- * from those of any earlier value of the same key.
+ * A sorted set has two roots: one ordered by member and one by score. The id of the version that created the tree distinguishes its pages
+ * from those of any earlier tree under the same key.
  */
 
 import { readUint32, writeUint32 } from '../bytes.ts';
@@ -64,7 +64,7 @@ export function splitTreeValue(bytes: Uint8Array): {
   if (bytes[0] !== format) {
     throw new StoreError(
       'FORMAT_UNSUPPORTED',
-      `unsupported B+tree format ${bytes[0] ?? 'none'}; this version reads format ${format}`,
+      `unsupported B+tree format ${bytes[0] ?? 'none'}; this release reads format ${format}`,
     );
   }
   const roots: Uint8Array[] = [];

@@ -2,7 +2,7 @@
  * A dot, (time, actor), is the unique id of one written version (Preguiça et al. 2010).
  *
  * The time is a hybrid logical clock reading. The actor is `<node id>.<generation>`: the coordinator that issued the dot, and the
- * generation of its disk. A node whose disk was lost or rolled back comes back as a new actor, so it can never issue a dot twice.
+ * generation of that node's disk. A node whose disk was lost or rolled back comes back as a new actor, so it can never issue a dot twice.
  */
 
 import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';

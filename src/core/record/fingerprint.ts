@@ -7,7 +7,8 @@
  *   0 wall ms >>> 16   1 (wall ms & 0xffff) << 16 | counter   2 checksum
  *
  * Anti-entropy distinguishes versions by the same words (version-sum.ts). The checksum covers the key, actor, expiry and flags. No version
- * has timestamp 0, so 0 marks a missing version. The last word is then `nothing` (the key is absent) or `unsure` (the replica cannot tell).
+ * has timestamp 0, so that timestamp marks a missing version. The last word is then `nothing` (the key is absent) or `unsure` (the replica
+ * cannot tell).
  *
  * Words are signed, here and in token lists, because V8 would allocate numbers of 2^31 or more on the heap.
  */
@@ -76,7 +77,10 @@ export class Fingerprints {
     this.#add(0, 0, nothing);
   }
 
-  /** Adds "unsure": the replica may have lost writes, or several keys have this token. The coordinator must then read by key. */
+  /**
+   * Adds an `unsure` fingerprint, which makes the coordinator read by key. It is used if the replica may have lost writes, or if several
+   * keys share the token.
+   */
   addUnsure(): void {
     this.#add(0, 0, unsure);
   }

@@ -1,16 +1,16 @@
 /**
  * Chooses the dot (version id: timestamp and writer) of an imported version, for example one from a backup or an export.
  *
- * The version cannot keep its original dot, since replicas refuse new versions with old timestamps. So it gets a timestamp from a few
- * seconds ago, whose low 26 bits encode the age of the value. A later import uses this age to decide which value is newer.
+ * The version cannot keep its original dot, since replicas refuse new versions with old timestamps. Instead it gets a timestamp from a few
+ * seconds ago. The low 26 bits of that timestamp encode the age of the value. A later import uses this age to decide which value is newer.
  *
  *   actor    the coordinator's writer id, followed by ~
  *   wallMs   the high bits select a block of 1,024 ms; the low 10 bits and the 16-bit counter together hold 2^26 - 1 - age
  *   age      the time from the original write to the end of the block, as a small floating-point number. It is exact up to
  *            an hour, and accurate to 41 ms at one day and to 15 s at one year
  *
- * Within a block, a value that was written later gets a greater dot. Times in the first hour of 1970 occur only in hand-written files, and
- * are stored directly instead of as an age.
+ * Within a block, a value that was written later gets a greater dot. A write time in the first hour of 1970 is stored directly, not as an
+ * age. Such times occur only in hand-written import files.
  */
 
 import type { Timing } from '../config.ts';
@@ -19,16 +19,18 @@ import type { Dot } from './dot.ts';
 
 const blockMs = 1_024;
 const ageCodes = 2 ** 26;
-/** The number of codes per exponent. Ages below twice this value are encoded exactly. */
+/** The number of mantissa values per exponent in the age encoding. Ages below twice this number are encoded exactly. */
 const mantissas = 2 ** 21;
-/** Write times below this limit are stored directly in the low 26 bits. Encoded ages always produce higher values there. */
+/**
+ * Write times below this limit are stored directly in the low 26 bits. An encoded age never sets those bits to a value below this limit.
+ */
 const earlyMs = 2 ** 22;
 /**
  * The suffix that marks an imported version's `actor`. An ordinary `actor` ends in a disk generation, which has only letters and digits.
  */
 const mark = '~';
 
-/** The maximum age of the timestamp of a write that may still be in flight. An imported version must not override such a write. */
+/** A write whose timestamp is at most this old may still be in flight. An imported version must not override such a write. */
 export function underWayMs({ requestTimeoutMs, clockSkewMsMax }: Timing): number {
   return 2 * requestTimeoutMs + clockSkewMsMax;
 }
@@ -40,8 +42,8 @@ export function formerMsMax(timing: Timing): number {
 
 /**
  * Returns the dot for an imported version whose original dot is `written`. The result is always greater than `held`, the dot of the older
- * value that it replaces. If `held` allows, the result is within the two seconds before `beforeMs`. A value that was written more recently
- * than that keeps its original timestamp.
+ * value that is being replaced. Unless `held` forces a later time, the result is within the two seconds before `beforeMs`. If the original
+ * timestamp is more recent than that, it is kept.
  */
 export function formerDot(
   written: Dot,

@@ -1,10 +1,10 @@
 /**
  * compat(level 4): before records had tagged fields, `written` and `lastTransaction` were stored as fake entries in a version's list of
- * ancestors. This format must stay readable forever, and is written until the cluster reaches compatibility level 5.
+ * ancestors. Nodes write this format until the cluster reaches compatibility level 5, and must always be able to read it.
  *
- * A fake ancestor stores the maximum timestamp minus its real timestamp, so it is later than any real write. Its `actorSum` identifies the
- * field: a constant for `lastTransaction`, and a checksum of the newest real ancestor for `written`. That checksum detects a stale
- * `written`. It is needed because level 1 nodes mistake the entry for a real ancestor, and copy it into later versions.
+ * A fake ancestor's timestamp is the maximum timestamp minus the field's value, which makes it later than any real write. Its `actorSum`
+ * identifies the field: a constant for `lastTransaction`, and a checksum of the newest real ancestor for `written`. Nodes at compatibility
+ * level 1 mistake the fake ancestor for a real one, and copy it into later versions. The checksum detects such a stale `written`.
  */
 
 import { crc32 } from '../crc32.ts';

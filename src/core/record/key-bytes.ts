@@ -39,7 +39,7 @@ export function keyOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array {
   return keyLength === source.length ? source : source.subarray(keyStart, keyStart + keyLength);
 }
 
-/** Copies a key for long-term use. `slice` would share memory if the array is a `Buffer`. */
+/** Copies a key for long-term use. `slice` is avoided because it does not copy a `Buffer`. */
 export function copyOf(key: Uint8Array): Uint8Array {
   return new Uint8Array(key);
 }

@@ -7,7 +7,10 @@ export class NackError extends StoreError {
   /** The ballot that the next attempt has to exceed. */
   readonly dot: Dot;
 
-  /** `CLAIMED`: a higher promise or version exists. `AGREED`: the key is under consensus, and accepts no writes that bypass it. */
+  /**
+   * `CLAIMED` means that a higher promise or version exists. `AGREED` means that the key is under consensus, and accepts writes only
+   * through Paxos.
+   */
   constructor(code: 'CLAIMED' | 'AGREED', { wallMs, counter, actor }: Dot) {
     const why =
       code === 'CLAIMED'

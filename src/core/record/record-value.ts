@@ -1,4 +1,4 @@
-/** Reads properties of a record's value directly from the encoded bytes, so that callers can copy the value without a subarray. */
+/** Reads properties of a record's value directly from the encoded bytes, so that callers can copy the value without creating a subarray. */
 
 import { readUint32 } from '../bytes.ts';
 import type { StoredRecord } from './record.ts';

@@ -1,6 +1,6 @@
 /**
- * compat(level 3): at compatibility level 3, a consensus version also reserves the next ballots for its proposer, which can then use them
- * without a prepare. So replicas must not promise these ballots to any other proposer.
+ * compat(level 3): at compatibility level 3, a version written through Paxos also reserves the next ballots for its proposer. The proposer
+ * can use these ballots without a prepare phase, so replicas must not promise them to any other proposer.
  */
 
 import { hlcCounterMax } from '../hybrid-logical-clock.ts';
@@ -9,7 +9,10 @@ import { compareDots, type Dot } from './dot.ts';
 /** Number of ballots that a version reserves. */
 export const ballotsReserved = 1_024;
 
-/** If `ballot` belongs to another proposer and lies in the range that the version reserves, returns the last reserved ballot. */
+/**
+ * Checks `ballot` against the range that a stored version reserves. If `ballot` is in that range and belongs to another proposer, returns
+ * the last reserved ballot. Otherwise returns undefined.
+ */
 export function reservedBallotAgainst(ballot: Dot, { wallMs, counter, actor }: Dot): Dot | undefined {
   const isWithin = ballot.wallMs === wallMs && ballot.counter <= counter + ballotsReserved;
   if (!isWithin || ballot.actor === actor || compareDots(ballot, { wallMs, counter, actor }) < 0)

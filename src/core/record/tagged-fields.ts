@@ -20,15 +20,15 @@ import type { HlcTime } from '../hybrid-logical-clock.ts';
 
 export interface TaggedFields {
   /**
-   * The time at which a client last wrote the key, if that differs from the version's own timestamp. A Paxos round that rewrites the value
-   * unchanged preserves this time; see `writtenOf`.
+   * The time at which a client last wrote the key, if that differs from the version's own timestamp. This time is preserved when a Paxos
+   * round rewrites an unchanged value; see `writtenOf`.
    */
   readonly written?: HlcTime | undefined;
   /** The time at which a client last wrote the value itself. Set if only the expiry has been updated since then. */
   readonly valueWritten?: HlcTime | undefined;
   /**
-   * The ballot of the last multi-key transaction that the value depends on. After a forced failover, a region uses it to reject late
-   * versions from a transaction that it may have received only in part (ring/homes.ts).
+   * The ballot of the last multi-key transaction that the value depends on. After a forced failover, a region may have received only part
+   * of a transaction. The region uses this ballot to reject that transaction's versions if they arrive later (ring/homes.ts).
    */
   readonly lastTransaction?: HlcTime | undefined;
 }

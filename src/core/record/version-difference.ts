@@ -1,8 +1,8 @@
 /**
  * Compares two replicas' lists of record versions for the same tokens (key hashes), and finds the tokens to fetch from the peer.
  *
- * The lists contain neither keys nor writer ids, so they cannot always show which version wins. A peer version is therefore fetched unless
- * it is identical or provably older, and merging it decides the winner.
+ * The lists contain neither keys nor writer ids, so they cannot always show which version wins. The peer's version is therefore fetched
+ * unless it is identical to the local version or provably older. The merge then decides the winner.
  *
  * Two keys may share a token; their versions are then compared as a set. If each replica holds only one of the two keys, the replica with
  * the older version fetches first. Its peer finds the remaining difference in its next anti-entropy session.
@@ -38,7 +38,7 @@ export function tokensToFetch(lists: {
 
 const noToken: Token = { high: 0, low: 0 };
 
-/** Returns the end (exclusive) of the run of versions with `token` that starts at `index`; `index` itself if the run is empty. */
+/** Skips the consecutive versions with `token`, starting at `index`. Returns the index of the first version that was not skipped. */
 function endOfToken(versions: readonly SummedVersion[], index: number, token: Token): number {
   let end = index;
   for (; end < versions.length; end++) {
@@ -50,7 +50,8 @@ function endOfToken(versions: readonly SummedVersion[], index: number, token: To
 
 function lacksAny(own: readonly SummedVersion[], theirs: readonly SummedVersion[]): boolean {
   const [only] = own;
-  // If each side has one version and the peer's is older, the local version has superseded it, unless the key keeps siblings.
+  // If each side has one version and the peer's is older, there is nothing to fetch. The exception is a key that keeps siblings (concurrent
+  // versions).
   if (only !== undefined && own.length === 1 && theirs.length === 1) {
     return theirs.some(
       (version) => !isSame(only, version) && (only.joins === true || !isOlder(version, only)),

@@ -1,7 +1,7 @@
 /**
  * A write intent holds the before image and the after image of one key in a multi-key transaction. It points to a ledger: an internal key
- * that stores transaction records (transactions/ledger.ts). The transaction record decides which image is valid, so all keys change
- * atomically at commit.
+ * that stores transaction records (transactions/ledger.ts). The transaction's record in the ledger decides which image is valid, so all
+ * keys change atomically at commit.
  *
  *   value  0  u8   format, 1
  *          1  u8   length of the ledger's key
@@ -9,8 +9,8 @@
  *             u32  length of the before image; 0 if there was none
  *                  the before image, then the after image if the transaction writes the key
  *
- * Both images are complete records, including any history, expiry or tombstone flag. The intent itself is written through consensus. It is
- * never a tombstone and never expires, so no replica garbage-collects it.
+ * Each image is a complete stored record of the key (record.ts), including any history, expiry or tombstone flag. The intent itself is
+ * written through consensus. It is never a tombstone and never expires, so no replica garbage-collects it.
  */
 
 import type { Checksum } from '../crc32.ts';

@@ -1,6 +1,7 @@
 /**
- * Ballots for choosing the next cluster record (the cluster's configuration), by one instance of single-decree Paxos per version
- * (Lamport, "Paxos Made Simple", 2001). The nodes that own partitions in one version are the acceptors for the next version.
+ * Ballots for choosing the next version of the cluster record (the cluster's configuration). Each version is chosen by one instance of
+ * single-decree Paxos (Lamport, "Paxos Made Simple", 2001). The nodes that own partitions in one version are the acceptors for the next
+ * version.
  */
 
 import type { NodeId } from '../config.ts';
@@ -53,7 +54,7 @@ export interface Voter {
 }
 
 /**
- * Whether this voter's vote is valid. After a disk replacement, a node cannot vote until a cluster record lists the new disk, since it may
+ * Whether this voter's vote is valid. After a disk replacement, a node cannot vote until a cluster record lists the new disk. The node may
  * have cast a conflicting vote that was lost with the old disk.
  */
 export function isEntitled({ members }: ClusterRecord, { id, disk, isFirstDisk }: Voter): boolean {

@@ -2,8 +2,8 @@
  * Finds the cheapest chain of transfers that moves one unit (such as a partition replica) from a member with a surplus to a member with a
  * deficit. This is the augmenting path of min-cost flow (Ford & Fulkerson 1962), found by a label-correcting search (Bellman-Ford).
  *
- * An edge has a negative cost if it undoes an earlier, costly transfer, but there must be no negative cycle. Among equally cheap chains the
- * shortest is chosen, so a chain never makes conflicting changes to one partition.
+ * An edge has a negative cost if it undoes an earlier, costly transfer. The graph must have no negative cycle. Ties in cost go to the
+ * shortest chain, so a chain never makes conflicting changes to one partition.
  */
 
 /** One transfer in a chain: member `to` replaces member `from` in `partition`. */
@@ -21,7 +21,9 @@ export interface Chain {
 /** Callback that receives one outgoing edge of the member being visited. */
 export type OfferStep = (to: number, partition: number, cost: number) => void;
 
-/** The factor that edge costs are scaled by. It exceeds the length of any chain, so cost is compared first and length only breaks ties. */
+/**
+ * Edge costs are multiplied by this factor. It exceeds the length of any chain, so chains are ordered by cost, and length only breaks ties.
+ */
 const costWeight = 1 << 12;
 
 export function cheapestChain(options: {
