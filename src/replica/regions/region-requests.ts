@@ -1,8 +1,9 @@
 /**
  * Serves operators' requests about regions: status, connecting and removing regions, and moving keys between them.
  *
- * To connect two clusters as regions, each changes its cluster record once. The empty cluster changes its record first, and then waits for
- * the other cluster's data. Replication starts once both cluster records have changed.
+ * When two clusters are connected as regions, each changes its cluster record (its agreed membership) once. One of the two must be empty.
+ * That cluster changes its record first, and then waits for the other cluster's data. Replication starts once both cluster records have
+ * changed.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -210,7 +211,7 @@ export class RegionRequests implements RegionsApi {
         throw badRequest(`this cluster is not connected to a region named ${name}`);
       if (isHomeOfSome(regions, name) && !acceptLoss) {
         throw badRequest(
-          `${name} is the home region of some keys, and ${regions.here} may lack its latest writes. To fail over to this region, ` +
+          `${name} is the home region of some keys, and ${regions.here} may lack the latest writes to them. To fail over to this region, ` +
             `permanently stop the nodes of ${name}, and accept the loss of those writes`,
         );
       }
@@ -220,8 +221,8 @@ export class RegionRequests implements RegionsApi {
 
   /**
    * Throws unless all members are up and in sync. A member that is down may have keys that no other node has. A member that is still
-   * recovering lost writes could cause a deadlock: after the change it would wait for the other region, which may itself be waiting for
-   * this region.
+   * recovering lost writes could cause a deadlock: after the regions have changed, it would wait for the other region, which may itself be
+   * waiting for this region.
    */
   #checkMembers(): void {
     const { membership, isUp, conditionOf } = this.#options;

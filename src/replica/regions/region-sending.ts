@@ -88,8 +88,8 @@ export class RegionSending {
   }
 
   /**
-   * Sends the record to its replicas in other regions, one replica at a time, until one confirms that W replicas in its region hold the
-   * record. Resolves to false if none confirms before `untilMs`.
+   * Sends the record to each other region, trying one replica at a time. Resolves to true if a replica confirms before `untilMs` that W
+   * replicas in its region hold the record.
    */
   async #confirm(record: StoredRecord, untilMs: number): Promise<boolean> {
     const { nodeContext, regions } = this.#options;

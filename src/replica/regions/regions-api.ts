@@ -9,7 +9,7 @@ import type { HomeApi } from './home-requests.ts';
 /** The state of another region, for operators. */
 export interface RegionStatus extends OtherRegion {
   readonly up: readonly NodeId[];
-  /** Milliseconds since the last contact with any of its nodes; undefined if there was none. */
+  /** Milliseconds since the last contact with any of the region's nodes; undefined if there has been no contact. */
   readonly silentMs: number | undefined;
   /** The reason why replication with this region is stopped; empty if replication is running. */
   readonly problem: string;
@@ -57,8 +57,8 @@ export interface RegionsApi {
     options?: { readonly acceptLoss: boolean },
   ): Promise<ClusterRecord>;
   /**
-   * Removes another region, whose nodes then exit. This region takes over any keys whose home region was the removed region. Writes that
-   * were not yet replicated from the removed region are lost.
+   * Removes another region, whose nodes then exit. This region becomes the home of the removed region's keys. Writes that were not yet
+   * replicated from the removed region are lost.
    */
   part(options: { readonly name: string; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
 }

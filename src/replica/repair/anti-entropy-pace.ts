@@ -5,8 +5,8 @@
  * so that it uses only a fixed share of the time. On an idle loop, only the byte rate limit applies. The share is larger for urgent work,
  * when the node is recovering acknowledged writes that it may have lost.
  *
- * Comparisons that are not urgent always have a pause between them. Otherwise, on a lightly loaded cluster, client requests would queue
- * behind back-to-back comparisons on this node and on the peer, although the ticks would still be short.
+ * There is always a pause between comparisons that are not urgent. On a lightly loaded cluster the ticks stay short, so comparisons would
+ * otherwise run back to back. Client requests would then queue behind them, on this node and on the peer.
  */
 
 import { replicaLimits } from '../replica-limits.ts';

@@ -1,6 +1,6 @@
 /**
- * One anti-entropy session with one peer. For each shared partition, the session either fetches every version that the peer held at the
- * start and this node lacked, or reports the partition as unfinished.
+ * One anti-entropy session with one peer. In each shared partition, the session fetches the versions that this node lacks, out of those
+ * that the peer held when the session started. If it can't fetch them all, it reports the partition as unfinished.
  *
  * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself. An interrupted
  * session starts over, and skips the subtrees that are already equal. Fetched records are validated and merged like any other records.
@@ -34,7 +34,7 @@ import { dropStrays } from '../floor/floor-adoption.ts';
 /** The time that a write normally needs to reach all replicas, including hints and retries. Younger versions may still be in flight. */
 export const settleMs = 1_000;
 
-/** Error codes that mean that this node can't store anything at present, so the session should stop fetching. */
+/** These errors mean that this node can't store anything at present, so the session should stop fetching. */
 const ownTroubles: ReadonlySet<ErrorCode> = new Set([
   'DISK_FULL',
   'DISK_WRITE_FAILED',
@@ -138,7 +138,7 @@ export class AntiEntropySession {
     }
   }
 
-  /** Adopts the peer's tombstone GC watermarks ("floors"), so that versions that the peer has purged are not compared. */
+  /** Adopts the peer's tombstone GC watermarks ("floors"), so that the comparison ignores versions that the peer has purged. */
   async #adoptFloors(partitions: readonly number[], states: readonly PartitionState[]): Promise<void> {
     const { store, nodeContext } = this.#parts;
     const floors = partitions.map((partition, index) => ({
@@ -149,8 +149,9 @@ export class AntiEntropySession {
   }
 
   /**
-   * Drops the local versions that are older than the tombstone GC watermark and that the peer does not have ("strays"). Their keys were
-   * deleted long ago, and they survived only on an outdated disk. This must happen before this node vouches for the partition again.
+   * Drops "strays": local versions that are older than the tombstone GC watermark, and that the peer does not have. Their keys were deleted
+   * long ago, and the versions survived only because this node's disk was out of date. They must be dropped before this node vouches for
+   * the partition again.
    */
   async #dropStrays(partition: number, theirs: Vouched): Promise<void> {
     const { nodeContext, vouching, store } = this.#parts;
@@ -171,7 +172,7 @@ export class AntiEntropySession {
     const { theirs, beganAtMs, isOwnerBehind = false } = comparison;
     const { vouching, wholeTrees, nodeContext } = this.#parts;
     const arrived = (): Promise<void> => nodeContext.replica.treesArrived();
-    // Large values are stored as pages. A node may vouch for a partition only once it has every page of the partition's values.
+    // Large values are stored as B+tree pages. A node may vouch for a partition only if it has every page of the partition's values.
     const isWhole =
       vouching.vouchesFor(partition) || (await wholeTrees.fillPartition(partition, this.#signal, arrived));
     if (!isWhole) this.#failed.add(partition);
@@ -310,8 +311,8 @@ export class AntiEntropySession {
           fetchedIn.add(partition);
           continue;
         }
-        // A pending Paxos promise blocks this record. The round that would clear the promise may need this node to vouch for the partition
-        // first. So do not mark the partition as unfinished, which could deadlock.
+        // A pending Paxos promise blocks this record. Marking the partition as unfinished could deadlock, because the round that would
+        // clear the promise may need this node to vouch for the partition first.
         if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;
         this.#fail(token);
         if (!ownTroubles.has(refusal.code)) continue;
@@ -343,7 +344,8 @@ type GiveWay = () => Promise<void>;
  * Lists this node's versions in the given ranges, in token order. The ranges must be disjoint and ascending.
  *
  * A Merkle tree walk may request tens of thousands of versions. To avoid blocking clients, this function lists them in slices, and yields
- * to the event loop between slices. The result is not a snapshot, but at worst a version that is written meanwhile is fetched again.
+ * to the event loop between slices. The result is therefore not a snapshot. At worst, a version that is written during the listing is
+ * fetched needlessly.
  */
 export async function heldInRanges(
   store: Pick<Store, 'listVersions'>,

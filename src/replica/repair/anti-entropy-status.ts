@@ -19,7 +19,7 @@ export interface ComparedOwner {
   hasFailed: boolean;
   /** Decides when the peer is compared next. */
   readonly pace: ComparisonPace;
-  /** The peer's incarnation when it last came up. */
+  /** The peer's incarnation number when it last came up. The number changes when the peer restarts. */
   incarnation: number | undefined;
   readonly catchUp: CatchUp;
   /** When a heartbeat last showed equal Merkle hashes. */
@@ -42,8 +42,8 @@ export interface OwnerStatus {
   readonly ahead: number;
   readonly isEqual: boolean;
   /**
-   * True if either node is known to lack versions that the other node has. Different Merkle hashes alone may be caused by writes in flight,
-   * so they set this flag only if anti-entropy is disabled or its last session failed.
+   * True if either node is known to lack versions that the other node has. Merkle hashes may differ merely because of writes in flight. So
+   * a hash difference alone sets this flag only if anti-entropy is disabled or its last session failed.
    */
   readonly lacksVersions: boolean;
   /** The time since the last comparison, or since the last heartbeat with equal Merkle hashes; undefined if neither has happened yet. */
@@ -79,7 +79,7 @@ export interface AntiEntropyStatus {
       }
     | undefined;
   readonly owners: readonly OwnerStatus[];
-  /** The status of the cleanup of records that this node holds for partitions that it does not own. */
+  /** The progress of moving records and hints that this node holds for partitions that it does not own (ownership-hygiene.ts). */
   readonly hygiene: HygieneStatus;
   /** Keys whose local record is corrupt and could not be restored from the other replicas. */
   readonly unreadable: readonly UnreadableKey[];

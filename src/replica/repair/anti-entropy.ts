@@ -2,9 +2,10 @@
  * Anti-entropy (DeCandia et al. 2007, §4.7): keeps replicas in sync even for keys that are never read.
  *
  * Every heartbeat carries a Merkle hash (a "sum") of the versions in the partitions that both nodes own. While the sums are equal, nothing
- * else is sent. If they differ, this node runs a session with that peer (anti-entropy-session.ts): immediately if either node has just come
- * up, and otherwise every `antiEntropyMs`. The interval grows while sessions find nothing to fetch (comparison-pace.ts). One task runs the
- * sessions sequentially, so a node with an empty disk does not fetch everything twice.
+ * else is sent. If they differ, this node runs a session with that peer (anti-entropy-session.ts), which compares the replicas and fetches
+ * missing versions. A session is due when either node has just come up, and otherwise every `antiEntropyMs`. The interval grows while
+ * sessions find nothing to fetch (comparison-pace.ts). One task runs the sessions sequentially, so a node with an empty disk does not fetch
+ * everything twice.
  *
  * A node "vouches" for a partition if it is authoritative, meaning that it has lost no acknowledged write there (vouching.ts). Until this
  * node vouches for all its partitions, it runs sessions even if the sums are equal.
@@ -32,7 +33,8 @@ import type { Vouching } from '../vouching.ts';
 const idleMs = 1_000;
 
 /**
- * How many intervals this node waits before comparing with a restarted peer, so that the peer can first fetch the writes that it missed.
+ * How many anti-entropy intervals to wait before comparing with a restarted peer, so that the peer can first fetch the writes that it
+ * missed.
  */
 const pausesAfterRestart = 2;
 
@@ -112,14 +114,15 @@ export class AntiEntropy {
   }
 
   /**
-   * Marks the partitions that need no comparison as vouched for, and starts the background tasks. The node waits for this before it serves
+   * Starts vouching for the partitions that need no comparison, and starts the background tasks. The node waits for this before it serves
    * requests. Never rejects.
    */
   async start(): Promise<void> {
     try {
       await this.#settle();
     } catch (error) {
-      // The next session retries saving the list. If the node restarts first, it must compare those partitions again.
+      // The next session tries again to save the list of in-sync partitions. If the node restarts before then, it must compare those
+      // partitions again.
       const message = `could not save the list of in-sync partitions, will retry: ${errorMessageOf(error)}`;
       this.#nodeContext.observer.log('warn', 'evidence.not-saved', message);
     }
@@ -177,8 +180,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Handles a peer's request to start a session with that peer immediately. A repeated request with the same session number only returns
-   * the progress.
+   * Handles a peer's `compare-now` request: this node starts a session with that peer immediately. A repeated request with the same session
+   * number only returns the progress.
    */
   onCompareNow(
     peer: NodeId,

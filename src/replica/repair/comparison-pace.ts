@@ -75,7 +75,7 @@ export class ComparisonPace {
  * lead (how many more versions it has than the peer) keeps shrinking.
  *
  * Such a peer is already repairing itself. This node has almost nothing to fetch from it, but each comparison would descend the whole
- * Merkle tree. The comparison is postponed only while every heartbeat shows a new minimum lead, and for at most
+ * Merkle tree. The comparison is postponed only while each heartbeat shows a smaller lead than all earlier ones, and for at most
  * `replicaLimits.catchUpMsMax`. A peer that stalls or falls further behind is compared at the normal interval.
  */
 export class CatchUp {

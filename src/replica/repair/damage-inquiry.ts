@@ -1,13 +1,15 @@
 /**
- * Recovers keys whose newest version is corrupt on this node and exists on no other node, by replacing it with the other replicas' version.
+ * Recovers a key whose newest version is corrupt on this node and exists on no other node. The corrupt version is replaced with the other
+ * replicas' version.
  *
  * Anti-entropy repairs a corrupt record by fetching the same version from another replica. That is impossible if the version reached only
- * this disk. Such a version would keep winning over the other replicas' older versions, so the key would stay unreadable for ever. An
- * "inquiry" therefore requests a summary (a "testimony") from every other replica of the versions that it holds for the key's token. If
- * `mayForget` allows it, their versions then replace the corrupt version. No state is kept between inquiries.
+ * this disk. Such a version would keep winning over the other replicas' older versions, so the key would stay unreadable for ever. So this
+ * node runs an "inquiry": it asks every other replica which versions that replica holds for the key's token. Each reply is a summary called
+ * a "testimony". If `mayForget` allows it, the other replicas' versions then replace the corrupt version. No state is kept between
+ * inquiries.
  *
  * An inquiry starts one request timeout after the corruption was detected, and only replaces versions that stayed corrupt for that whole
- * time. By then, any coordinator or reader that relied on this node's copy has either written it to the other replicas or given up.
+ * time. By then, any coordinator or reader that relied on this node's copy has either written that copy to the other replicas or given up.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -126,7 +128,7 @@ export class DamageInquiry {
 
   /**
    * Re-reads the corrupt versions, in case the read error was transient. A version stays marked as corrupt until a read succeeds, and
-   * clients may never read it.
+   * clients might never request that key.
    */
   async #readAgain(found: readonly FoundDamage[]): Promise<void> {
     const { store } = this.#options;
@@ -140,7 +142,8 @@ export class DamageInquiry {
     const known = new Set(inquired.flatMap(({ damaged }) => damaged.map(versionName)));
     return (await this.#find()).flatMap(({ owned: { partition, others }, damaged }) => {
       const down = others.filter((owner) => !isUp(owner));
-      const reason = down.length > 0 ? `${down.join(', ')} is down` : 'no other replica has an intact copy';
+      const reason =
+        down.length > 0 ? `${down.join(', ')} can't be reached` : 'no other replica has an intact copy';
       const left = damaged.filter((version) => known.has(versionName(version)));
       return left.map(({ key, token, wallMs }) => ({ key, token, partition, wallMs, reason }));
     });
@@ -204,8 +207,8 @@ export class DamageInquiry {
  * versions for the token. If none of them holds a version as new as the corrupt version, then the corrupt version was never acknowledged.
  * By the same argument, their newest version is at least as new as every earlier acknowledged version.
  *
- * A replica that also has corruption at this token is not counted: its unreadable version may be the same version, or one that this version
- * superseded. With W = 1 there are never enough other replicas. See docs/decisions/0018-damaged-and-alone.md.
+ * A replica that also has corruption at this token is not counted: its unreadable version may be the same as this node's, or a version that
+ * this node's superseded. With W = 1 there are never enough other replicas. See docs/decisions/0018-damaged-and-alone.md.
  *
  * `others` has one testimony per other replica, or undefined for a replica that was not queried or did not reply. `quorum` is the
  * configured quorum.
@@ -226,7 +229,10 @@ export function mayForget(
   return vouching >= quorum.n - quorum.w + 1;
 }
 
-/** Returns the replica's testimony for a token if its Merkle hash matches the records that were fetched afterwards; otherwise undefined. */
+/**
+ * Returns a replica's testimony for a token, if the hash in the testimony matches the records that were fetched afterwards. Otherwise
+ * returns undefined.
+ */
 function confirmed({ testimonies, records }: Statement, at: number, token: Token): Testimony | undefined {
   const testimony = testimonies[at];
   const sum = new RunningSum();

@@ -3,8 +3,8 @@
  * up.
  *
  * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the tombstone
- * GC watermark (the time up to which all replicas have converged). The hint for a blind (non-Paxos) write is also kept until a quorum has
- * stored or superseded the write (see W3 in replay-writes.ts).
+ * GC watermark (the time up to which all replicas have converged). In addition, the hint for a plain (non-Paxos) write is kept until a
+ * quorum has stored or superseded the write (see W3 in replay-writes.ts).
  *
  * Each target has its own task, so an unreachable target does not delay the others. A task sleeps until its target is reachable, sends
  * batches at a rate that the target can sustain, and backs off when the target fails or refuses them. Undelivered hints stay in the store,
@@ -42,8 +42,8 @@ export class HintedHandoff {
   readonly #tasks = new Map<NodeId, BackgroundTask>();
   readonly #paces = new Map<NodeId, HandoffPace>();
   /**
-   * The position of the current pass through each target's hints. Resuming from this position keeps undeliverable hints from blocking later
-   * hints.
+   * For each target, how far the current pass through its hints has got. Delivery resumes from there, so that undeliverable hints do not
+   * block later hints.
    */
   readonly #passes = new Map<NodeId, Pass>();
   #delivered = 0;
@@ -74,7 +74,7 @@ export class HintedHandoff {
     return this.#delivered;
   }
 
-  /** The last delivery error of any one target; empty if no target has an error. */
+  /** The last delivery error of the first target that has one; empty if no target has an error. */
   get lastError(): string {
     for (const task of this.#tasks.values()) {
       if (task.lastError !== '') return task.lastError;

@@ -2,8 +2,8 @@
  * A repair requested by an operator. This node immediately syncs in both directions with every live peer that shares partitions with it,
  * even if their Merkle hashes are equal.
  *
- * As in background anti-entropy, each side only pulls. This node sends `compare-now` to make the peer pull, and repeats it until the peer
- * reports that it has finished. The repair report counts the records that each side fetched.
+ * As in background anti-entropy, each side only pulls. This node sends `compare-now` to make the peer pull, and repeats that request until
+ * the peer reports that it has finished. The repair report counts the records that each side fetched.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -24,7 +24,7 @@ export interface RepairOptions {
   readonly partitions: readonly number[] | undefined;
   /** Called repeatedly with the progress. */
   readonly onProgress: (report: RepairReport) => void;
-  /** Aborts waiting for the result. Anti-entropy sessions that have already started keep running. */
+  /** Stops the wait for the result. Anti-entropy sessions that have already started keep running. */
   readonly signal: AbortSignal;
 }
 

@@ -4,13 +4,13 @@
  * A change to the nodes file leaves two kinds of misplaced data. Both kinds are sent to the current replicas, which merge them as usual:
  *
  * - Records in partitions that this node no longer owns. Such a record may be the last copy, so it is deleted only once every replica has
- *   durably stored it or a later version. There is one exception: if W replicas have the record, and the rest refuse it because of a higher
- *   Paxos promise, hints are stored for the rest. Waiting for them could deadlock: the round that clears the promise may need the new
- *   replicas, which vote only after the hand-over.
+ *   durably stored it or a later version. There is one exception: W replicas have the record, and the rest refuse it because they have
+ *   promised a higher Paxos ballot. This node then stores hints for the rest, and deletes the record. Waiting could deadlock: the Paxos
+ *   round that clears the promise may need the new replicas, which vote only after the hand-over.
  * - Hints for a target that no longer owns the key, or has left the cluster. That target would never accept them, and the oldest hint holds
  *   back tombstone GC in all partitions. If a current replica is down or refuses the record, this node stores a new hint for that replica,
- *   so that the other replicas get the write without waiting. For a blind (non-Paxos) write that no quorum has yet stored or superseded, a
- *   hint is stored for every replica (replay-writes.ts).
+ *   so that the other replicas get the write without waiting. If the record is a plain (non-Paxos) write, and no quorum has stored or
+ *   superseded it yet, a hint is stored for every replica (replay-writes.ts).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -135,8 +135,8 @@ export class OwnershipHygiene {
     const { placement, isUp } = this.#nodeContext;
     const writes = records.filter((record) => needsQuorum(this.#nodeContext, record));
     const replayed = await replayWrites(this.#nodeContext, { signal }, writes);
-    // Handle the replicas that are down first. If there is no space for their hints, the records are skipped, rather than resent to the
-    // live replicas at every check.
+    // Handle the replicas that are down first. If there is no room to store hints for them, the records are skipped. Otherwise the records
+    // would be resent to the live replicas at every check.
     const owners = placement
       .owners(partition)
       .toSorted((one, other) => Number(isUp(one)) - Number(isUp(other)));
@@ -167,8 +167,8 @@ export class OwnershipHygiene {
   }
 
   /**
-   * Sends records to a replica. Returns the records that the replica has not confirmed as durable, each mapped to its error code if it has
-   * one.
+   * Sends records to a replica. Returns the records that the replica has not confirmed as durable. Each is mapped to its error code, or to
+   * undefined if the whole transfer failed.
    */
   async #refusedBy(
     owner: NodeId,

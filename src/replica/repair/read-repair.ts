@@ -1,7 +1,7 @@
 /**
  * Read repair (§5 of the Dynamo paper): sends the newest version, even if it is a tombstone, to the replicas that returned an older version
- * for a read. It runs after the reply to the client. The number of repairs in flight is limited. Further repairs are skipped, since the
- * next read, a hint or anti-entropy will fix the same difference.
+ * for a read. It runs after the reply to the client. The number of repairs in flight is limited. Repairs beyond that limit are skipped,
+ * since the next read, a hint or anti-entropy will fix the same difference.
  */
 
 import type { NodeId } from '../../core/config.ts';

@@ -2,10 +2,10 @@
  * Replays hints of plain writes (writes that bypass consensus), so that the node that stores the hints may delete them. See rule W3 in
  * docs/internals/consensus.md.
  *
- * A write may have been acknowledged when it was stored only as hints. Delivering it to one replica is not enough, because a Paxos round on
- * the other replicas may have rewritten an older value under a higher ballot. So the write is sent to all replicas under its original
- * timestamp. It is settled (its hint may be deleted) once it is stored on enough replicas to intersect every prepare quorum. If replicas
- * refuse the write, it is settled once a Paxos round has compared it with the key's value (W4).
+ * A write may have been acknowledged even though it was stored only as hints. Delivering it to one replica is not enough, because a Paxos
+ * round on the other replicas may have rewritten an older value under a higher ballot. So the write is sent to all replicas under its
+ * original timestamp. A write is "settled" when its hint may be deleted. That is the case once it is stored on enough replicas to intersect
+ * every prepare quorum. If replicas refuse the write, it is settled once a Paxos round has compared it with the key's value (W4).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -26,8 +26,8 @@ type Answers = ReadonlyMap<StoredRecord, ErrorCode | undefined>;
 const unanswered = 'REQUEST_TIMEOUT';
 
 /**
- * Whether a record must reach a quorum because a Paxos round could miss it. That applies to a plain write of a key that may use consensus.
- * Any other record is safe on each replica that stores it.
+ * Whether a record must reach a quorum, because a Paxos round could otherwise miss it. That applies to a plain write to a key that may use
+ * consensus. For any other record, delivery to the target replica is enough.
  */
 export function needsQuorum(
   { siblingKeys, homes }: Pick<NodeContext, 'siblingKeys' | 'homes'>,
@@ -41,14 +41,18 @@ export function needsQuorum(
   );
 }
 
-/** Delivers hints to their target, like `handOver`. A plain write is reported as refused unless it is also settled. */
+/**
+ * Delivers hints to their target, like `handOver`. A plain write that is not settled yet is reported as refused, even if the target has
+ * stored it.
+ */
 export async function deliverHints(
   nodeContext: NodeContext,
   { target, signal }: { readonly target: NodeId; readonly signal: AbortSignal },
   hints: readonly StoredRecord[],
 ): Promise<HandOver> {
   const writes = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
-  // compat(level 4): below this level, replicas don't fsync a replayed write, so it is also sent to the target with `handOver`.
+  // compat(level 4): below this protocol level, replicas don't fsync a replayed write, so the write is also sent to the target with
+  // `handOver`.
   const isReplayKnown = nodeContext.placement.level >= levelFor.lateWrites;
   const handed = hints.filter((hint) => !isReplayKnown || !writes.has(hint));
   const outcome = handed.length === 0 ? undefined : await handOver(nodeContext, target, handed);
@@ -90,7 +94,8 @@ export async function replayWrites(
     const isTaken =
       refusals.every(isSettled) ||
       fewestOwners(holders, (replica) => refusalOf(replica) === undefined) >= plainWriteQuorum(config.quorum);
-    // If the key has joined a key group, clients read it from the group, so the write must always go through `agreement.replay`.
+    // If the key has joined a key group (a set of keys stored in one record), clients read the key from the group's record. The write must
+    // then always go through `agreement.replay`.
     if (!groupKeys.has(write) && ofTarget !== 'AGREED') {
       if (isTaken || !isSettled(ofTarget)) return ofTarget;
       if (!refusals.includes('AGREED') && !refusals.includes('STALE_VERSION')) return 'QUORUM_NOT_MET';
@@ -123,7 +128,7 @@ async function ask(
   replica: NodeId,
   writes: readonly StoredRecord[],
 ): Promise<Answers> {
-  // compat(level 4): earlier releases lack the `replay` path, but refuse a `write` by the same rule.
+  // compat(level 4): earlier releases lack the `replay` path. Their `write` path refuses records by the same rule, so use that instead.
   const path = nodeContext.placement.level >= levelFor.lateWrites ? 'replay' : 'write';
   const outcome = await handOver(nodeContext, replica, writes, path);
   return new Map(outcome.kind === 'failed' ? [] : writes.map((write, at) => [write, outcome.refusals[at]]));

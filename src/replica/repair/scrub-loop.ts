@@ -1,5 +1,6 @@
 /**
- * Scrubs re-read all stored data to find corruption: slowly and periodically in the background, or quickly on an operator's request.
+ * A scrub re-reads all stored data to find corruption. It runs periodically in the background at a low rate, or faster on an operator's
+ * request.
  *
  * The store finds corrupt records, removes them from the Merkle hashes and quarantines a copy. The hashes of the replicas then differ, and
  * anti-entropy fetches the records, so the scrub itself repairs nothing. Only one scrub runs at a time, and the latest result is kept.

@@ -43,8 +43,8 @@ export class TreeResponder {
   readonly #observer: Observer;
   readonly #frameBytesMax: number;
   /**
-   * The maximum bytes of records per reply. A reply must also fit the frame limit of earlier releases, which is low if `valueBytesMax` is
-   * small.
+   * The maximum total size of the records in one reply. A reply must also fit the frame limit of earlier releases, which is low if
+   * `valueBytesMax` is small.
    */
   readonly #recordsBytesMax: number;
 
@@ -177,8 +177,8 @@ export class TreeResponder {
   async #partitionSums(request: PartitionSumsRequest): Promise<HealingReply> {
     const partitions = request.partitions.map(({ partition }) => partition);
     for (const partition of partitions) this.#checkOwner(partition);
-    // Adopt the requester's tombstone GC watermarks ("floors"), which are valid for all replicas. If `upToMs` is set, the requester uses
-    // the hashes to raise the watermarks, so the hashed versions must first be made durable.
+    // Adopt the requester's tombstone GC watermarks ("floors"), which are valid for all replicas. If `upToMs` is set, the requester will
+    // use this reply to raise the watermarks. The versions that the reply covers must therefore be durable first.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
     const unreadableBefore = await this.#unreadableIn(partitions, request.upToMs);
@@ -234,7 +234,7 @@ export class TreeResponder {
 
   /**
    * Builds the reply for a page of records. The records of one token can't be split across replies, so this throws `LIMIT_EXCEEDED` if they
-   * exceed a frame.
+   * do not fit in one frame.
    */
   #checked(page: {
     readonly records: readonly StoredRecord[];

@@ -5,22 +5,22 @@
  * A refusal costs nearly as much as a reply, and the client retries immediately. A node that refused all excess requests would spend its
  * CPU on refusals. So requests are queued instead, since a waiting client sends nothing.
  *
- * The queue is FIFO until its oldest request has waited for most of the typical client timeout. That timeout is estimated from how long
- * clients wait before they disconnect, and is `admissionWaitMsMax` if no client disconnects. From then on the newest request is admitted
+ * The queue is FIFO until its oldest request has waited for most of the typical client timeout. From then on the newest request is admitted
  * first, since its client is the most likely to be still connected (adaptive LIFO, "Fail at Scale", Maurer 2015). The order does not switch
- * sooner, because a starved client disconnects, and a new connection costs more than a request.
+ * sooner, because a starved client disconnects, and a new connection costs more than a request. The typical timeout is estimated from how
+ * long clients wait before they disconnect. It is `admissionWaitMsMax` if no client disconnects.
  *
  * A request is refused once it has waited for `admissionWaitMsMax`, or for as long as its client allows. The criterion is waiting time
  * rather than queue length, since only waiting time indicates overload (CoDel, Nichols and Jacobson 2012). A timer sweeps the queue for
- * such requests. If the timer fires late, this process was stalled and could admit nothing, so that sweep does not apply
+ * such requests. If the timer fires late, this process was stalled and could admit nothing. In that case the sweep ignores
  * `admissionWaitMsMax`. A request whose client has disconnected is dropped when it is dequeued, or by the next sweep.
  *
- * Invariants: no request starts while the node is at the limit, waits while the node is below the limit, or starts after its client's
- * deadline. At most `admissionQueueMax` requests are queued.
+ * Invariants: No request starts while the node is at the limit, or after its client's deadline. No request waits while the node is below
+ * the limit. At most `admissionQueueMax` requests are queued.
  *
  * The gate measures latency from admission to outcome. That includes disk, peers and event-loop delay, but not time in this queue or in the
- * client's socket. It samples one request in `measuredOneIn`. Requests that missed their quorum or have large values are excluded, since
- * their latency does not reflect the load.
+ * client's socket. It samples one request in `measuredOneIn`. Requests that failed to reach a quorum or have large values are excluded,
+ * since their latency does not reflect the load.
  */
 
 import { AdmissionLimit } from '../../core/admission-limit.ts';
@@ -39,8 +39,8 @@ export interface WaitingClient {
    */
   readonly waitsUntilMs?: number | undefined;
   /**
-   * How many stalls of this process (stall-detector.ts) are known to have ended before the client sent its request. Undefined if the
-   * frontend does not know.
+   * The number of times that this process is known to have stalled and resumed (stall-detector.ts) before the client sent its request.
+   * Undefined if the frontend does not know.
    */
   readonly sentAfterStalls?: number | undefined;
   /** The trace span of the client's current request, if the request is traced. It is copied into each new request object. */
@@ -97,8 +97,8 @@ const measuredOneIn = 7;
  */
 const lateShare = 0.8;
 /**
- * Smoothing weights for the estimated client timeout. A single disconnect barely changes the estimate, but a few dozen do. Their effect
- * decays within a few seconds.
+ * Smoothing weights for the estimated client timeout. One disconnect barely changes the estimate, but a few dozen change it substantially.
+ * The effect of disconnects decays within a few seconds.
  */
 const goneWeight = 0.05;
 const clientTimeoutWeight = 0.02;
@@ -172,7 +172,7 @@ export class AdmissionGate {
     this.#limitNow = 0;
   }
 
-  /** Undoes one `close`. After the last, admission resumes, starting with the queued requests. */
+  /** Undoes one `close`. Once all have been undone, admission resumes, starting with the queued requests. */
   open(): void {
     this.#closed--;
     if (this.#closed > 0) return;
@@ -180,7 +180,7 @@ export class AdmissionGate {
     this.#admitWaiting(this.#clock.monotonicNow());
   }
 
-  /** Admits a request if there is capacity. If it returns true, `leave` must be called once. */
+  /** Admits a request if there is capacity, and returns true if so. The caller must then call `leave` once. */
   tryEnter(): boolean {
     if (this.#inFlight >= this.#limitNow) return false;
     if (++this.#inFlight > this.#inFlightMax) this.#inFlightMax = this.#inFlight;
@@ -314,7 +314,7 @@ export class AdmissionGate {
 
   /**
    * Refuses requests that are too old or whose clients have disconnected. Also ends the measurement window if it is due, and admits queued
-   * requests. `leave` normally does both, but it is never called if all requests in flight hang.
+   * requests. Those two steps normally run in `leave`, but `leave` is not called while all requests in flight hang.
    */
   #sweep(dueMs: number): void {
     this.#cancelSweep = undefined;

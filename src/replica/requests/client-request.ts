@@ -1,6 +1,7 @@
 /**
  * A client's request, represented by a single object from its arrival to its reply. A node serves hundreds of thousands of requests a
- * second, so the object saves allocations: it references its key in the receive buffer, and carries its own outcome callback.
+ * second, so the object is designed to avoid allocations: it references its key in the receive buffer, and carries its own outcome
+ * callback.
  *
  * All requests of one event-loop tick are submitted as one list. Each request has its own outcome.
  */

@@ -30,8 +30,8 @@ export interface ReadBatch {
   readonly holders: Holders;
   readonly r: number;
   /**
-   * True for a strict quorum: only replicas count toward R, not fallback nodes. A quorum that includes a fallback need not overlap with the
-   * W replicas of a write.
+   * True for a strict quorum: only replicas count toward R, not fallback nodes. A quorum that includes a fallback might not overlap with
+   * the W replicas of a write.
    */
   readonly strict: boolean;
   readonly timeoutMs: number;
@@ -152,7 +152,8 @@ class CoordinatedReads {
     const { nodeClock, observer, clock } = this.#nodeContext;
     const { reads, onOutcome } = this.#batch;
     const nowMs = clock.wallNow();
-    // Advance this node's clock, so that its future timestamps exceed every version that it has returned.
+    // Advance this node's hybrid logical clock, so that its future timestamps are later than those of all versions that the node has
+    // returned.
     const isBelievable = nodeClock.observe(held.newestTime, nowMs);
     if (!isBelievable) {
       for (let index = 0; index < reads.length; index++) {
@@ -196,7 +197,7 @@ class CoordinatedReads {
     return new FoundRecord(record, answered, required);
   }
 
-  /** Repairs a node that replied late with an older version. A node that is unsure is left to anti-entropy. */
+  /** Repairs a node that replied late with an older version. If the node replied "unsure", anti-entropy repairs it instead. */
   #repairIfBehind(node: NodeId, held: Fingerprints, index: number): void {
     const record = this.#records?.[index];
     // A reconciled read has no common version to compare a late reply with.

@@ -1,12 +1,12 @@
 /**
- * Reads one page of a cluster-wide scan, which lists live keys in token order. Each partition is read from R replicas that are
- * authoritative ("vouch") for it, which means that they have lost no acknowledged write.
+ * Reads one page of a cluster-wide scan, which lists live keys in token order. Each partition is read from R authoritative replicas. A
+ * replica is authoritative (it "vouches") if it has lost no acknowledged write in the partition.
  *
- * 1. Replicas return the Merkle root hashes ("sums") of many partitions in one reply. If R replicas match this node's hash for a partition,
- *    they hold the same versions, so this node lists the partition locally.
- * 2. For the other partitions, all replicas list their versions, and the page ends where the shortest list ends. Up to that token, every
- *    key that was acknowledged before the scan is in some list. The exception is a write that still has to reach the responding replicas
- *    through hinted handoff.
+ * 1. Replicas return the Merkle root hashes ("sums") of many partitions in one reply. If R replicas return the same hash as this node, they
+ *    hold the same versions, so this node lists the partition from its own store.
+ * 2. For the other partitions, all replicas list their versions, and the page ends at the lowest token at which a list was cut off. Up to
+ *    that token, every key whose write was acknowledged before the scan is in some list. The exception is a write that still has to reach
+ *    the responding replicas through hinted handoff.
  * 3. A key's record is read from one replica if all replicas list the same version, and otherwise from every replica that lists the key.
  *
  * With a filter, the replicas list only the matching tokens, so the other keys are neither read nor sent.
@@ -94,7 +94,8 @@ export async function coordinateScan(
   const scan = new PageScan(nodeContext, own, request);
   const entries: KeyEntry[] = [];
   let from: Token | undefined = request.from;
-  // A small page usually needs few partitions. If they do not fill it, later iterations request the maximum number of partitions.
+  // A small page usually needs only a few partitions. If those do not fill the page, later iterations request the maximum number of
+  // partitions.
   let partitions = Math.min(
     Math.max(request.limit, replicaLimits.scanPartitionsMin),
     limits.treeRangesPerRequest,
@@ -169,7 +170,10 @@ class PageScan {
     return { kind: 'page', entries: held.map(({ key, version }) => ({ key, digest: version })), next };
   }
 
-  /** Replaces each write intent with the key's value before or after the intent's transaction, depending on whether it committed. */
+  /**
+   * Replaces each write intent (the provisional version of a transaction) with the key's actual value: the new value if the transaction
+   * committed, and otherwise the old value.
+   */
   async #withoutIntents(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
     if (!records.some(({ isIntent }) => isIntent)) return records;
     const deadlineMs = this.#nodeContext.clock.monotonicNow() + this.#timeoutMs;
@@ -318,7 +322,7 @@ class PageScan {
       if (!isEqual) return holders;
       return holders.includes(self) ? [self] : holders.slice(0, 1);
     });
-    // If a token returned no record, retry it on all its holders: the first replica may have failed to read its copy.
+    // If no record was returned for a token, ask every replica that listed the token. The first replica may have failed to read its copy.
     const found = once.records.map(({ token }) => token).sort(compareTokens);
     let position = 0;
     const missing = held.filter(({ token }) => {
