@@ -14,7 +14,7 @@ const addresses = nodes
   .map((node) => ({ host: new URL(node).hostname, port: Number(new URL(node).port) }));
 const [queue, group] = ['mails', 'senders'];
 /** A worker that is silent for so long has died. Sending must take less. */
-const timeoutMs = Number(process.env.PATIENCE_MS ?? 30_000);
+const timeoutMs = Number(process.env.TIMEOUT_MS ?? 30_000);
 
 export const redis = new Cluster(addresses);
 

@@ -209,13 +209,13 @@ export class Failover {
       if (!('error' in answer)) return answer;
       // Switch nodes even if this call will not retry, because the next call would hit the same failure.
       if (answer.isWorthAnother || answer.error.outcome === 'unknown') this.#leave(node);
-      const isOpen =
+      const mayBeApplied =
         answer.error.outcome === 'unknown' ||
         isAnyLost ||
         (retryOf !== undefined && answer.isSaidToBeNowhere !== true);
       if (telling === undefined || !isOfNode(telling) || isOfNode(answer.error)) telling = answer.error;
       const told = answer.isWorthAnother ? telling : answer.error;
-      const error = isOpen ? unknownAfter(told) : told;
+      const error = mayBeApplied ? unknownAfter(told) : told;
       if (!answer.isWorthAnother || now() >= deadline) throw error;
       retryOf = answer.retryOf ?? retryOf;
       context = answer.context ?? context;

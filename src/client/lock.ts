@@ -227,7 +227,7 @@ class LockHolder {
       await this.#key.remove(this.#version, timeout);
       return true;
     } catch (error) {
-      if (isOpen(error)) return false;
+      if (mayHaveChanged(error)) return false;
       throw error;
     }
   }
@@ -268,14 +268,14 @@ class LockHolder {
       return undefined;
     } catch (error) {
       this.#isUnsure = !(error instanceof StoreError) || error.outcome === 'unknown';
-      if (isOpen(error)) return error;
+      if (mayHaveChanged(error)) return error;
       throw error;
     }
   }
 }
 
 /** Whether a write failed with the outcome `conflict` or `unknown`. In both cases, the key's version may have changed. */
-function isOpen(error: unknown): error is StoreError {
+function mayHaveChanged(error: unknown): error is StoreError {
   return error instanceof StoreError && (error.outcome === 'conflict' || error.outcome === 'unknown');
 }
 

@@ -111,8 +111,8 @@ async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise
   };
   const outcome = await node.changeTogether({ ...work, decide });
   // If the retry was refused before it could check for earlier attempts, the outcome of those attempts is still unknown.
-  const isOpen = outcome.kind === 'refused' && !isDecided;
-  return isOpen ? { ...outcome, kind: 'unknown', attempts: work.retryOf ?? [] } : outcome;
+  const mayBeApplied = outcome.kind === 'refused' && !isDecided;
+  return mayBeApplied ? { ...outcome, kind: 'unknown', attempts: work.retryOf ?? [] } : outcome;
 }
 
 const withoutPages = { kind: 'refused', ...restIsAway } as const;

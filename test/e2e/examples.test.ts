@@ -246,7 +246,7 @@ test('every mail of the queue is sent, also when a worker and a node die', async
     ) => Promise<void>;
     readonly redis: { readonly disconnect: () => void; readonly xlen: (key: string) => Promise<number> };
   }
-  process.env['PATIENCE_MS'] = '1000';
+  process.env['TIMEOUT_MS'] = '1000';
   const { open, addMail, work, redis } = await load<Example>('mail-queue.mjs');
   // The nodes agree on the compatibility level soon after their start.
   const isOpen = (): Promise<boolean> => open().then(...([() => true, () => false] as const));

@@ -224,8 +224,8 @@ export const edgeMutations: readonly Mutation[] = [
     name: 'earlier-attempts-stay-open',
     guarantee: 'a refusal that read nothing does not report earlier attempts as not applied',
     file: 'src/frontends/execute-operation.ts',
-    find: "const isOpen = outcome.kind === 'refused' && !isDecided;",
-    replace: 'const isOpen = false;',
+    find: "const mayBeApplied = outcome.kind === 'refused' && !isDecided;",
+    replace: 'const mayBeApplied = false;',
     tests: ['src/frontends/http/kv/atomic-writes.test.ts'],
   },
   {

@@ -168,7 +168,7 @@ class Queue {
       parts,
       // Check each client here, because the node drops a batch only if all of its clients have disconnected.
       (part) => (node.isLeftBehind(part.session) ? leftBehind : part.work(cell)),
-      () => (wallNow() > endMs ? 'end' : 'go on'),
+      () => (wallNow() > endMs ? 'stop' : 'continue'),
     );
   }
 

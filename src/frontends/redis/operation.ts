@@ -212,7 +212,7 @@ interface Written {
 export function* runInOrder<Part>(
   parts: readonly Part[],
   run: (part: Part) => MaybeParts<Reply>,
-  afterEach: (reply: Reply) => 'go on' | 'pause' | 'end',
+  afterEach: (reply: Reply) => 'continue' | 'pause' | 'stop',
 ): Parts<readonly Reply[]> {
   const replies: Reply[] = [];
   let missing: MissingPages | undefined;
@@ -230,7 +230,7 @@ export function* runInOrder<Part>(
     }
     replies.push(reply);
     const next = afterEach(reply);
-    if (next === 'end') break;
+    if (next === 'stop') break;
     if (next === 'pause') yield;
   }
   if (missing !== undefined) throw missing;
