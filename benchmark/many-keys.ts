@@ -125,6 +125,7 @@ class Rows {
       }
     });
     const { branches } = await this.#node.json<TreePage>('/keys/tree');
+    await this.#report('key tree');
     const names = branches.map(({ key, about }) => `${key} ${about}`).join(', ');
     return `${found} keys in ${requests} requests: ${reads} reads, ${ms} ms (${cpuMs} ms of CPU); the tree has ${names}`;
   }

@@ -9,6 +9,8 @@
  * A sample can miss small branches. The storage index tracks the top-level branches, so the first page also lists those from the index.
  */
 
+import { setImmediate as nextTick } from 'node:timers/promises';
+
 import { equalBytes } from '../../../core/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { literalStartOf, matchesGlob } from '../../../core/glob.ts';
@@ -88,6 +90,8 @@ export function keyTreeRoute(node: NodeApi): Route {
       await addKeys(node, page, found.entries.filter(isShown), asked);
       next = found.next;
       if (performance.now() > endMs) break;
+      // A scan of local keys does no asynchronous I/O, so yield to other requests here.
+      await nextTick();
     }
     const share = ((next?.high ?? spaceOfTokens) - from.high) / spaceOfTokens;
     const isFirstLevel = asked.isFirst && prefix.length === 0 && pattern === undefined && type === undefined;
