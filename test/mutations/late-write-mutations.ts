@@ -230,6 +230,14 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofGroups,
   },
   {
+    name: 'late-group-cleanup',
+    guarantee: 'a group expires with its keys once its migration is complete',
+    file: 'src/replica/groups/group-tree.ts',
+    find: 'if (expired.length === 0 && expiresAtMs === this.#tree.endsAtMs) return',
+    replace: 'if (true) return',
+    tests: ofGroups,
+  },
+  {
     name: 'replay-import-yields',
     guarantee: 'an import has no effect on a key that was written or deleted since',
     file: 'src/replica/consensus/decide.ts',

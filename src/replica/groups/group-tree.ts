@@ -21,7 +21,7 @@
  *
  * During a migration, plain writes from before the group may still arrive from hints, and are compared with the entries. So the group then
  * keeps the write times of all its keys: a delete leaves a tombstone (an entry with another reserved expiry), expired entries stay, and the
- * record does not expire. Later updates remove these entries afterwards.
+ * record does not expire. `group-cleanup.ts` removes these entries afterwards.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
@@ -232,6 +232,13 @@ export class GroupTree {
     // A delete of a missing key also counts as a change: it must win over an earlier write that is still in flight.
     const tree = this.#tree.edit([...edits.values()]);
     return this.#changeTo(tree);
+  }
+
+  /** Removes some expired entries and tombstones, and lets the record expire with its keys. `held` is the record's value. */
+  cleaned({ expiresAtMs }: HeldValue, nowMs: number): Change {
+    const expired = this.#tree.expired(nowMs, replicaLimits.expiredPerChange);
+    if (expired.length === 0 && expiresAtMs === this.#tree.endsAtMs) return { kind: 'keep' };
+    return this.#changeTo(this.#tree.edit(expired.map(({ key }) => ({ key }))));
   }
 
   #entryAfter(

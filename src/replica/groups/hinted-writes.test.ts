@@ -16,7 +16,7 @@ import {
 import { crc32 } from '../../core/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
-import { encodeRecord } from '../../core/record/record.ts';
+import { encodeRecord, readsAsDeleted } from '../../core/record/record.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
@@ -311,3 +311,21 @@ describe('a hinted write of the key with the name of a new group', () => {
       { antiEntropy: false },
     ));
 });
+
+test('once the migration is complete, a group without live keys is deleted', () =>
+  play(async (key, { cluster, world }) => {
+    const [a] = key.replicas;
+    const neighbour = neighbourOf(key);
+    await hintThenGroup(key, 'new', 'session');
+    await key.write(a, undefined);
+    await key.write(a, 'other', { key: bytes(neighbour), expiresAtMs: apiOf(a).wallNow() + 60_000 });
+    const isGone = async (): Promise<boolean> => {
+      const record = await a.store?.get(key.key, tokenOf(key.key));
+      return record === undefined || readsAsDeleted(record, apiOf(a).wallNow());
+    };
+    assert.equal(await key.settled(), 'missing');
+    assert.ok(await cluster.waitUntil(() => apiOf(a).members.settings.wholeGroups.length > 0, 40 * second));
+    assert.deepEqual([await isGone(), await textAt(a, neighbour)], [false, 'other']);
+    await world.sleep(60 * second);
+    assert.ok(await isGone());
+  }));

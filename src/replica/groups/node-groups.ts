@@ -3,6 +3,7 @@
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { BranchList } from '../../core/key-branch.ts';
+import { underWayMs } from '../../core/record/former-dot.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';
@@ -16,6 +17,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/change-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens } from '../../core/ring/token.ts';
+import { GroupCleanup } from './group-cleanup.ts';
 import { GroupIntake } from './group-intake.ts';
 import { GroupedKeys } from './grouped-keys.ts';
 import type { RecordRequests } from './outside-keys.ts';
@@ -51,13 +53,15 @@ export class NodeGroups extends GroupedKeys {
     super({ records, keys, config, queueClock, pause: () => nextTurn(clock) });
     this.#options = options;
     this.#keys = keys;
+    const isFirst = (): boolean => config().members.find(({ id }) => options.isUp(id))?.id === file.id;
+    const cleanup = new GroupCleanup({ records, keys, isFirst, hasSettled: () => this.#hasWaited() });
     const intake = new GroupIntake({
       records,
       keys,
       members: node.members,
       wanted: file.groups ?? [],
       outside: this.outside,
-      isFirst: () => config().members.find(({ id }) => options.isUp(id))?.id === file.id,
+      isFirst,
       isSettled: () => this.#isSettled(),
       hasUnreadable: async () => (await store.listDamaged(allTokens, 1)).length > 0,
       observer,
@@ -66,7 +70,7 @@ export class NodeGroups extends GroupedKeys {
       name: 'group-intake',
       clock,
       observer,
-      iterate: () => intake.iterate(),
+      iterate: () => cleanup.iterate().then(() => intake.iterate()),
       pauseAfterErrorMs: replicaLimits.intakeRestMs,
       firstAfterMs: replicaLimits.intakePauseMs,
     });
@@ -124,11 +128,15 @@ export class NodeGroups extends GroupedKeys {
 
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
   async #isSettled(): Promise<boolean> {
-    const { clock, file, node } = this.#options;
-    // The maximum time that a write and its hints may be in flight.
-    const underWayMs = 2 * file.timing.requestTimeoutMs + file.timing.clockSkewMsMax;
-    if (clock.monotonicNow() - this.#beganAtMs < underWayMs) return false;
+    const { node } = this.#options;
+    if (!this.#hasWaited()) return false;
     const { spare, possible } = await node.operator.spare();
     return possible ? spare : node.peers().every(({ up, hintsPending }) => up && hintsPending === 0);
+  }
+
+  /** Whether the group settings have been in force for the maximum time that a write and its hints may be in flight. */
+  #hasWaited(): boolean {
+    const { clock, file } = this.#options;
+    return clock.monotonicNow() - this.#beganAtMs >= underWayMs(file.timing);
   }
 }

@@ -1,0 +1,83 @@
+/**
+ * Removes the tombstones and expired entries that key groups keep during a migration (group-tree.ts), once it is complete. Any update of a
+ * group removes some of them too, but a group that no client updates again would otherwise never expire.
+ */
+
+import { equalBytes } from '../../core/bytes.ts';
+import type { GroupKeys } from '../../core/groups/group-keys.ts';
+import { groupType } from '../../core/groups/group-record.ts';
+import { pageLimits } from '../../core/pages/page-tree.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import { tokenOf } from '../../core/ring/token.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import { ofOneKey, type Change } from '../requests/change-request.ts';
+import type { KeyEntry, ScanPlace } from '../requests/request-outcomes.ts';
+import { GroupTree } from './group-tree.ts';
+import type { RecordRequests } from './outside-keys.ts';
+
+export interface GroupCleanupOptions {
+  readonly records: Pick<RecordRequests, 'scan' | 'changeRecords'>;
+  readonly keys: GroupKeys;
+  readonly isFirst: () => boolean;
+  /** Whether the updates that began under earlier group settings have ended. */
+  readonly hasSettled: () => boolean;
+}
+
+export class GroupCleanup {
+  readonly #options: GroupCleanupOptions;
+  /** Whether this node has seen a migration since its last cleanup. Every node notes that, since the first member may fail. */
+  #isDue = false;
+
+  constructor(options: GroupCleanupOptions) {
+    this.#options = options;
+  }
+
+  /** Must be called regularly. Does nothing unless a migration has completed. */
+  async iterate(): Promise<void> {
+    const { keys, isFirst, hasSettled } = this.#options;
+    if (!keys.isWhole) this.#isDue ||= !keys.areAwaited;
+    else if (this.#isDue && isFirst() && hasSettled()) this.#isDue = !(await cleanUpAll(this.#options));
+  }
+}
+
+/** Resolves to false if it must be repeated. */
+async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
+  const { records, keys } = options;
+  // The record of a group that was updated during the migration has no expiry.
+  const isKept = ({ key, digest }: KeyEntry): boolean => {
+    const group = digest.tombstone || digest.expiresAtMs !== 0 ? undefined : keys.groupOf(keyBytes(key));
+    return group !== undefined && equalBytes(group, key);
+  };
+  const tokens = keys.namedRecords.map((record) => tokenOf(record));
+  const filter = { prefixes: [], hasTags: keys.hasTags, tokens };
+  let isDone = true;
+  for (let from: ScanPlace | undefined = { high: 0, low: 0 }; from !== undefined;) {
+    const page = await records.scan({ from, limit: replicaLimits.groupsReadAtOnce, filter });
+    if (page.kind !== 'page') return false;
+    const cleaned = await Promise.all(page.entries.filter(isKept).map(({ key }) => cleanUp(options, key)));
+    isDone &&= !cleaned.includes(false);
+    from = page.next;
+  }
+  return isDone;
+}
+
+async function cleanUp({ records, keys }: GroupCleanupOptions, group: Uint8Array): Promise<boolean> {
+  for (;;) {
+    const outcome = await records.changeRecords(
+      ofOneKey({
+        key: group,
+        decide: (held, { earliestMs }) => {
+          // If another migration has begun, another cleanup follows it.
+          const change: Change =
+            keys.isWhole && held?.contentType === groupType
+              ? GroupTree.of(held, group, pageLimits).cleaned(held, earliestMs)
+              : { kind: 'keep' };
+          return { change, answer: change.kind === 'put-trees' };
+        },
+      }),
+    );
+    // Only its home region can update a group.
+    if (outcome.kind !== 'done') return 'code' in outcome && outcome.code === 'HOME_AWAY';
+    if (!outcome.answer) return true;
+  }
+}
