@@ -106,22 +106,31 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.settled(), 'new');
     }));
 
-  for (const neighbours of [0, 1]) {
-    test(`wins over a moved value that has expired in a group with ${neighbours} other keys`, () =>
-      play(async (key, { world }) => {
-        const [a] = key.replicas;
-        await key.write(a, 'old', { expiresAtMs: apiOf(a).wallNow() + 30_000 });
-        await hintThenGroup(key, 'new');
-        if (neighbours > 0) await key.write(a, 'other', { key: bytes('session2') });
-        assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'old');
-        await world.sleep(30 * second);
-        assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'missing');
-        assert.equal(await key.settled(), 'new');
-      }));
-  }
-
   for (const level of [latestLevel - 1, latestLevel]) {
     const options = { foundingLevel: level, upgrade: 'manual' } as const;
+    for (const neighbours of [0, 1]) {
+      test(`wins over a moved value that has expired in a group with ${neighbours} other keys, at level ${level}`, () =>
+        play(async (key, { world }) => {
+          const [a] = key.replicas;
+          await key.write(a, 'old', { expiresAtMs: apiOf(a).wallNow() + 30_000 });
+          await hintThenGroup(key, 'new');
+          if (neighbours > 0) await key.write(a, 'other', { key: bytes('session2') });
+          assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'old');
+          await world.sleep(30 * second);
+          assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'missing');
+          assert.equal(await key.settled(), 'new');
+        }, options));
+    }
+
+    test(`does not undo the delete of a key that was created in the group, at level ${level}`, () =>
+      play(async (key) => {
+        const [a] = key.replicas;
+        await hintThenGroup(key, 'new');
+        await key.update(a, set('later'));
+        await key.write(a, undefined);
+        assert.equal(await key.settled(), 'missing');
+      }, options));
+
     for (const later of ['later', undefined]) {
       test(`loses to a ${later === undefined ? 'delete' : 'write'} in the group, at level ${level}`, () =>
         play(async (key) => {
