@@ -1,9 +1,9 @@
 /**
- * The branch of a key is its first segment, up to and including the first `/` or `:`. The index knows the branch of every key, so
- * a listing by prefix reads only the keys of that branch.
+ * The branch of a key is its top-level prefix, up to and including the first `/` or `:`. The index stores the branch of every key, so a
+ * scan by prefix reads only the keys in that prefix's branch. Examples of keys and their branches:
  *
  *   cart/1, cart/old/1    cart/
- *   @db1/cart:1           @db1/cart:     a Redis database prefix does not count as a segment
+ *   @db1/cart:1           @db1/cart:     the `/` of a Redis database prefix is skipped
  *   @db1/visits           @db1/
  *   visits, cart/         none           nothing follows the separator
  */
@@ -11,7 +11,7 @@
 import type { KeyBytes } from './record/key-bytes.ts';
 import type { Token } from './ring/token.ts';
 
-/** A filter that is evaluated on the index, without reading records. It may have false positives, which may differ between replicas. */
+/** A filter that is evaluated on the index, without reading records. It may select extra keys, and these may differ between replicas. */
 export interface KeyFilter {
   /** Selects the keys with any of these prefixes. */
   readonly prefixes: readonly Uint8Array[];
@@ -20,15 +20,15 @@ export interface KeyFilter {
   /** Also selects the keys with these tokens (key hashes). */
   readonly tokens: readonly Token[];
   /**
-   * If set, also selects versions with an expiry, and the tombstones that may have replaced such versions. Versions with timestamps before
-   * this time are then not selected at all.
+   * If set, the filter also selects versions that have an expiry, and tombstones, since a tombstone may have replaced such a version. It
+   * then excludes every version whose timestamp is before this time, even if another field selects the key.
    */
   readonly expiringFromMs?: number | undefined;
 }
 
 export interface BranchCount {
   readonly name: Uint8Array;
-  /** Number of keys with a value. It may include expired keys, unless all keys of the branch have expired. */
+  /** The number of keys in the branch, excluding deleted keys. It may include expired keys, unless all keys of the branch have expired. */
   readonly keys: number;
 }
 
@@ -48,7 +48,7 @@ export function branchLength(key: KeyBytes): number {
   return skipped < key.keyLength ? skipped : 0;
 }
 
-/** Length of the branch that all longer keys with this prefix share; 0 if their branches may differ. */
+/** Length of the branch that is common to all keys that extend this prefix; 0 if those keys may be in different branches. */
 export function branchLengthOfPrefix(prefix: KeyBytes): number {
   return segmentEnd(prefix, databaseLength(prefix));
 }
@@ -67,7 +67,7 @@ export function isTag(key: KeyBytes): boolean {
   return key.source[key.keyStart] === openBrace && closingBraceIn(key) === key.keyLength - 1;
 }
 
-/** Whether a longer key with this prefix could be a bare hash tag. */
+/** Whether this prefix can be extended to a bare hash tag, as `{sh` can to `{shop}`. */
 export function mayBeginTag(prefix: KeyBytes): boolean {
   return prefix.source[prefix.keyStart] === openBrace && closingBraceIn(prefix) < 0;
 }

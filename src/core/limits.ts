@@ -1,6 +1,6 @@
 /**
- * Limits that several layers share; most layers have a file such as `storage-limits.ts` for their own limits.
- * Every queue, retry, batch, frame and cache has its limit in one of these files. The limits that operators can change are in `config.ts`.
+ * Limits that several layers share. Most layers also have their own file, such as `storage-limits.ts`. The limit of every queue, retry,
+ * batch, frame and cache is defined in one of these files. The limits that operators can change are in `config.ts`.
  */
 
 const kibibyte = 1024;
@@ -12,27 +12,27 @@ export const limits = {
   /** Bytes allowed in an internode frame in addition to the value, for the header, key, writer id and content type. */
   frameOverheadBytes: 64 * kibibyte,
   /**
-   * Maximum size of a frame fragment. Larger frames are split, so that other frames can be interleaved. Sending one fragment takes a
-   * millisecond at 1 Gbit/s.
+   * Maximum size of a frame fragment. Larger frames are split into fragments, so that other frames can be sent in between. Sending one
+   * fragment takes a millisecond at 1 Gbit/s.
    */
   peerPieceBytes: 128 * kibibyte,
   /** Maximum bytes inspected to detect the protocol of a new connection. This exceeds the longest command name or URL scheme. */
   firstBytesMax: 64,
   /** Timeout for the handshake of a peer connection. */
   handshakeTimeoutMs: 5_000,
-  /** A connected peer that has been silent for this long may be dead, since heartbeats arrive every 500 ms. */
+  /** A connected peer may be dead once it has been silent for this long. A live peer sends a heartbeat every 500 ms. */
   peerPresentMs: 3_000,
-  /** The initial limit on client requests in flight, before a node has measured their latency. */
+  /** Initial value of the adaptive limit on concurrent client requests. It applies until the node has measured their latency. */
   admissionLimitStart: 256,
-  /** Minimum limit on client requests in flight. It keeps group commits large enough to be efficient on a slow disk. */
+  /** Lower bound of the adaptive concurrency limit. It keeps group commits large enough to be efficient on a slow disk. */
   admissionLimitMin: 32,
-  /** Maximum limit on client requests in flight. Together with `admissionQueueMax` it makes up `requestsInFlightMax`. */
+  /** Upper bound of the adaptive concurrency limit. This plus `admissionQueueMax` equals `requestsInFlightMax`. */
   admissionLimitMax: 4_096,
-  /** Minimum average latency that counts as overload. Lower latencies can be caused by a single write batch or by other processes. */
+  /** An average latency below this is never treated as overload, since a single write batch or another process can cause such a delay. */
   admissionTargetMsMin: 40,
   /** Maximum partitions in a cluster. The placement table must fit in memory and in one message. */
   partitionsMax: 1 << 16,
-  /** Maximum members in a cluster. With more, a full mesh of connections would cost too much. */
+  /** Maximum members in a cluster. Every member connects to every other member, which would be too expensive in a larger cluster. */
   membersMax: 256,
   /**
    * Maximum number of key prefixes with their own home region. The limit is low because each record's key is compared with every prefix.
@@ -42,30 +42,27 @@ export const limits = {
    * Maximum bytes in a group commit (one write, one fsync). A larger entry is written alone, so that small entries need not wait for it.
    */
   batchBytesMax: 1 * mebibyte,
-  /** Maximum tombstone GC watermarks (floors) in one message. They take 10 KiB. */
+  /** Maximum tombstone GC watermarks (floors) in one message: 10 KiB in total. */
   floorsPerMessage: 1_024,
   /** Maximum index slots read per time slice when computing the Merkle hash of a range. Reading them takes about a millisecond. */
   treeSlotsPerTurn: 16_384,
-  /**
-   * Maximum versions in one page of `listVersions`, at 28 bytes each on the wire. A page may exceed it to include all versions of its last
-   * token.
-   */
+  /** Maximum versions in one page of `listVersions`. A page may exceed this limit to include all versions of its last token (key hash). */
   treeVersionsMax: 4_096,
-  /** Maximum bytes of hints stored for one unreachable replica, and for all replicas. Anti-entropy repairs the writes that get no hint. */
+  /** Maximum bytes of hints stored per unreachable replica, and in total. Beyond that, missed writes are left to anti-entropy. */
   hintBytesPerTargetMax: 256 * mebibyte,
   hintBytesMax: 1024 * mebibyte,
   hintReplayBatchMax: 1_024,
-  /** Maximum size of a reply that is used to estimate a peer's latency. The time for a larger reply mostly reflects bandwidth. */
+  /** Only replies up to this size are used to estimate a peer's latency. The time for a larger reply mostly reflects bandwidth. */
   sampledReplyBytesMax: 16 * kibibyte,
-  /** Maximum token ranges in one anti-entropy request for Merkle hashes or version lists. They take 4 KiB. */
+  /** Maximum token ranges in one anti-entropy request for Merkle hashes or version lists: 4 KiB in total. */
   treeRangesPerRequest: 256,
-  /** Maximum versions listed in one anti-entropy reply. They take 80 KiB. */
+  /** Maximum versions listed in one anti-entropy reply: 80 KiB in total. */
   treeVersionsPerReply: 4_096,
-  /** Maximum tokens in one anti-entropy request for records. They take 8 KiB. */
+  /** Maximum tokens in one anti-entropy request for records: 8 KiB in total. */
   treeTokensPerRequest: 1_024,
   /**
    * The maximum number and length of the top-level key prefixes (key-branch.ts) that an index stores as text. For other prefixes it stores
-   * only a hash. The web console shows a thousand prefixes per database, so this is enough for several databases.
+   * only a hash. The web console shows up to 1,000 prefixes per database, so `branchesMax` is enough for several databases.
    */
   branchesMax: 4_096,
   branchBytesMax: 255,

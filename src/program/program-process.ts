@@ -13,14 +13,15 @@ export const laterHeapFlags: readonly string[] = [
   // Lets the heap and its external buffers grow to four times the live data between full collections, trading memory for CPU time. With
   // V8's default, a few 4 MiB values per second trigger several full collections per second on each node.
   '--heap-growing-percent=300',
-  // Per-request objects often survive one scavenge, so V8 would pretenure them (allocate them directly in the old generation). They would
-  // then keep their whole request alive until a full collection, which accounts for a tenth of the CPU time of atomic updates.
+  // Per-request objects often survive one young-generation collection, so V8 would start to allocate them directly in the old generation
+  // (pretenuring). Each would then keep its whole request alive until a full collection. That costs a tenth of the CPU time of atomic
+  // updates.
   '--no-allocation-site-pretenuring',
 ];
 
 /**
- * Applies `laterHeapFlags`. They are V8-internal, so they are set at run time, where an unknown flag only prints an error. On the command
- * line, an unknown flag would stop Node from starting.
+ * Applies `laterHeapFlags`. These flags are internal to V8, so some versions may not support them. An unknown flag only prints an error
+ * when it is set at run time, whereas on the command line it would stop Node from starting.
  */
 export function tuneHeap(): void {
   for (const flag of laterHeapFlags) setFlagsFromString(flag);
@@ -29,14 +30,14 @@ export function tuneHeap(): void {
 /**
  * Settings for glibc; other C libraries ignore them.
  *
- * By default glibc keeps raising its mmap threshold, so index tables freed after a resize fragment the heap. After five million keys have
- * been written, a fixed threshold lowers memory use from 63 to 51 bytes per key (benchmark/memory-per-key.ts).
+ * By default glibc keeps raising its mmap threshold, so index tables end up on the heap, and fragment it when a resize frees them. After
+ * five million keys have been written, a fixed threshold lowers memory use from 63 to 51 bytes per key (benchmark/memory-per-key.ts).
  *
  * Index lookups access blocks of many MiB at random, so with 4 KiB pages most lookups miss the TLB. Huge pages for large blocks
  * save 6 to 8 % of the CPU time of a pipelined request.
  *
- * By default each of V8's compiler and collector threads gets an arena of its own, and keeps the memory that it has freed there. One arena
- * for all threads saves about 25 MB under load.
+ * By default each of V8's compiler and collector threads gets its own malloc arena, and each arena retains freed memory. A single arena for
+ * all threads saves about 25 MB under load.
  */
 export const allocatorEnvironment = {
   MALLOC_MMAP_THRESHOLD_: '131072',

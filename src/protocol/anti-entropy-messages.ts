@@ -2,8 +2,8 @@
  * The anti-entropy RPCs, which replicas use to find and fetch versions that differ.
  *
  * The node being repaired sends all the requests. It compares Merkle hashes of token ranges (called sums), lists the versions in ranges
- * that differ, and fetches the missing versions. No request changes the peer's data except `compare-now`, which asks the peer to repair
- * itself. The codecs below enforce the `limits.tree…` size limits on requests and replies.
+ * that differ, and fetches the missing versions. Only `compare-now`, which asks the peer to repair itself, changes the peer's data. The
+ * codecs below enforce the `limits.tree…` size limits on requests and replies.
  */
 
 import { wallMsMax, type HlcTime } from '../core/hybrid-logical-clock.ts';
@@ -31,7 +31,7 @@ import {
 /**
  * Whether a replica is authoritative for ("vouches for") a partition.
  * - `yes`: it still has every write that it acknowledged.
- * - `fresh`: it started on an empty disk, and was previously unknown to its peers.
+ * - `fresh`: it is a new node, which started on an empty disk and which its peers had never seen.
  * - `no`: it is still fetching missing data.
  */
 export type Vouched = 'yes' | 'fresh' | 'no';
@@ -52,10 +52,7 @@ export interface PartitionState {
 export interface PartitionSumsRequest {
   readonly kind: 'partition-sums';
   readonly timeoutMs: number;
-  /**
-   * Only versions with timestamps up to this time are hashed. If undefined, all versions are included, which needs no extra work on the
-   * receiver.
-   */
+  /** Only versions with timestamps up to this time are hashed. If undefined, all versions are hashed, which is cheaper for the receiver. */
   readonly upToMs: number | undefined;
   readonly partitions: readonly PartitionFloor[];
 }
@@ -76,8 +73,8 @@ export type HealingRequest =
       readonly ranges: readonly TokenRange[];
     }
   /**
-   * Like `list-versions`, but filtered, for listing keys by prefix. This request and `list-branches` need compatibility level
-   * `levelFor.keyFilters`.
+   * Like `list-versions`, but lists only versions that match `filter`, such as those with a key prefix. This request and `list-branches`
+   * require compatibility level `levelFor.keyFilters`.
    */
   | {
       readonly kind: 'list-filtered';
@@ -106,7 +103,7 @@ export type HealingRequest =
       readonly partitions: readonly number[];
     }
   | {
-      /** Asks for the receiver's state of tokens whose records the sender can no longer read. */
+      /** Asks the receiver which versions it holds for these tokens. The sender's own records for them are unreadable. */
       readonly kind: 'testify';
       readonly timeoutMs: number;
       /** The tokens must be distinct and ascending. */
@@ -114,14 +111,11 @@ export type HealingRequest =
     }
   | TraceKeyRequest;
 
-/** A replica's report on one token. */
+/** A replica's report on the versions that it holds for one token, in reply to `testify`. */
 export interface Testimony {
-  /**
-   * Whether the replica still has every write that it acknowledged in the partition, and can read all its
-   * versions of the token.
-   */
+  /** True if the replica has lost no acknowledged write in the token's partition, and all its versions of the token are readable. */
   readonly vouches: boolean;
-  /** The timestamp of the replica's newest version of the token, even if it is unreadable; zero if there is no version. */
+  /** The timestamp of the newest version that the replica has for the token, readable or not; zero if it has no version. */
   readonly newest: HlcTime;
   /** The hash of the replica's readable versions of the token. */
   readonly sum: VersionSum;
@@ -161,7 +155,7 @@ export type HealingReply =
   | CompareProgress
   | KeyTraceReply;
 
-/** Encodes undefined (no time limit) as 2^48 - 1. */
+/** Encodes an optional timestamp. Undefined is encoded as 2^48 - 1. */
 const upToMs: Field<number | undefined> = {
   bytes: 6,
   write: (writer, value) => writer.uint48(value ?? wallMsMax),
@@ -182,7 +176,7 @@ const next: Field<Token | undefined> = {
     return isMore ? value : undefined;
   },
 };
-/** A hand-written codec rather than a `group`, for speed: replies contain many versions. */
+/** This codec is written by hand instead of with `group()`, for speed: replies contain many versions. */
 const version: Field<SummedVersion> = {
   bytes: 20,
   write: (writer, { token: { high, low }, wallMs, counter, checksum }) =>
@@ -243,7 +237,7 @@ export const healingReplies = formsOf<Exclude<HealingReply, KeyTraceReply>>({
   branches: [157, { isComplete: flag, branches: items(branch, limits.branchesMax) }],
 });
 
-/** A list of up to 255 items, after its length. */
+/** A codec for a list of up to 255 items, prefixed with a one-byte count. */
 function shortList<Item>(item: Field<Item>, bytesOf: (item: Item) => number): Field<readonly Item[]> {
   return {
     bytes: (list) => list.reduce((bytes, each) => bytes + bytesOf(each), 1),
@@ -260,7 +254,7 @@ function assertDisjoint(list: readonly TokenRange[]): void {
   list.forEach(({ first, last }, index) => {
     const before = list[index - 1]?.last;
     if (compareTokens(first, last) > 0 || (before !== undefined && compareTokens(before, first) >= 0)) {
-      throw invalidFrame('tokens and their ranges must be ascending and disjoint');
+      throw invalidFrame('tokens and token ranges must be ascending and disjoint');
     }
   });
 }

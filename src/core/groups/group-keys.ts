@@ -1,6 +1,6 @@
 /**
- * Maps keys to key groups (named-groups.ts). The keys of a group can be updated together atomically. A key that is configured to keep
- * siblings (concurrent versions) never belongs to a group.
+ * Maps keys to key groups (named-groups.ts). A key group is a set of keys that are stored in one record, so they can be updated in one
+ * atomic operation. A key that is configured to keep siblings (concurrent versions) never belongs to a group.
  */
 
 import type { KeyFilter } from '../key-branch.ts';
@@ -13,10 +13,11 @@ export class GroupKeys {
   readonly #siblings: Pick<SiblingKeys, 'has'>;
   #groups = new NamedGroups([]);
   /**
-   * Whether all keys have been migrated into their groups. A key written before its group was configured is stored separately until then.
+   * Whether all keys have been migrated into their groups. A key that was written before its group was configured has its own record until
+   * it is migrated.
    */
   isWhole = true;
-  /** True while a new cluster is starting, when the groups are known but clients cannot access their keys yet. */
+  /** True while a new cluster waits for its configured groups to be enabled. Clients cannot access the keys in those groups yet. */
   areAwaited = false;
 
   constructor(siblings: Pick<SiblingKeys, 'has'>, names: readonly string[] = []) {

@@ -1,12 +1,13 @@
 /**
- * A key group is a set of keys that can be updated together atomically. These are the possible group names, and the keys that each covers:
+ * A key group is a set of keys that can be updated in one atomic operation. Groups are configured by name, in one of three forms:
  *
  *   {}       one group for each hash tag: `{shop}:stock` and `{shop}:sold` are in the group `{shop}`, as in a Redis Cluster
  *   bull:    one group of all keys with this prefix and no hash tag
- *   ''       one group of all other keys
+ *   ''       one catch-all group of all other keys
  *
- * A group is stored in one record, whose key is the name of the group. A client key with that same name is itself a member of the group, so
- * it cannot collide with the record. The prefix of a Redis database (`SELECT`) is ignored: `@db1/{shop}:stock` is in the group `{shop}`.
+ * A group is stored in one record, whose key is the name of the group. If a client uses that name as a key, the key is stored inside the
+ * group like any other member, so it cannot collide with the record. The key prefix that identifies a Redis database is ignored:
+ * `@db1/{shop}:stock` is in the group `{shop}`.
  */
 
 import type { KeyFilter } from '../key-branch.ts';
@@ -25,8 +26,8 @@ const databaseBytesMax = 6;
 const databases = Array.from({ length: 16 }, (_, index) => (index === 0 ? '' : `@db${index}/`));
 
 /**
- * Builds an index filter for the keys that a group name covers, while they are stored in records of their own. Undefined if they may
- * have any prefix.
+ * Builds an index filter that finds the keys that have not yet been migrated into the named group. Returns undefined for `{}` and the
+ * catch-all group, whose keys have no common prefix.
  */
 export function filterForMembers(name: string): KeyFilter | undefined {
   if (name === byTag || name === '') return undefined;
@@ -36,7 +37,7 @@ export function filterForMembers(name: string): KeyFilter | undefined {
 
 export class NamedGroups {
   readonly #isByTag: boolean;
-  /** The prefix groups, longest prefix first, so that the catch-all group comes last. */
+  /** The groups that are defined by a key prefix. The longest prefix comes first, so the catch-all group comes last. */
   readonly #named: readonly {
     readonly begins: Uint8Array;
     /** The key of the group's record. */
@@ -49,7 +50,7 @@ export class NamedGroups {
     this.#named = names
       .filter((name) => name !== byTag)
       .toSorted((left, right) => right.length - left.length)
-      // The catch-all group is stored under the key `{}`. That key belongs to the catch-all group, because a hash tag cannot be empty.
+      // The catch-all group's record has the key `{}`. A client key `{}` has no valid hash tag, so it is a member of that same group.
       .map((name) => ({ begins: encoder.encode(name), record: encoder.encode(name === '' ? byTag : name) }));
   }
 
@@ -74,7 +75,7 @@ export class NamedGroups {
     return { prefixes: [prefix], hasTags: this.#isByTag && tag === undefined, tokens };
   }
 
-  /** Builds an index filter for the records that were written from a time on, and may contain keys with an expiry. */
+  /** Builds an index filter for the records that may contain keys with an expiry and were written at or after `expiringFromMs`. */
   filterForExpiring(expiringFromMs: number): KeyFilter {
     const tokens = this.namedRecords.map((key) => tokenOf(key));
     return { prefixes: [], hasTags: this.#isByTag, tokens, expiringFromMs };

@@ -1,7 +1,7 @@
 /**
- * Lists the branches (first key segments, such as `user:`) of the keys in key groups. These keys are not in the storage index, so the
- * groups themselves are read: all groups configured by prefix, and a limited number of hash-tag groups. A group is sorted by key, so each
- * branch takes one lookup, however many keys it has.
+ * Lists the top-level key prefixes (branches), such as `user:`, of the keys in key groups. A key group stores several keys in one record,
+ * so those keys are not in the storage index and the group records must be read. All groups that are configured by prefix are read, but
+ * only a limited number of hash-tag groups. A group is sorted by key, so each branch takes one lookup, regardless of its size.
  */
 
 import { segmentEnd, type BranchCount, type BranchList } from '../../core/key-branch.ts';
@@ -14,12 +14,12 @@ import { sumOfBranches } from '../requests/coordinate-branches.ts';
 import type { GroupRead, GroupScanOptions } from './group-scan.ts';
 import type { GroupTree } from './group-tree.ts';
 
-/** The maximum number of hash-tag groups to read. Each takes a quorum read. */
+/** The maximum number of hash-tag groups to read. Each group costs one quorum read. */
 const tagsMax = 1_000;
-/** The maximum number of lookups in all groups together. They take a few milliseconds. */
+/** The maximum total number of lookups across all groups. This many lookups take a few milliseconds. */
 const lookUpsMax = 5_000;
 
-/** Never rejects: the list is incomplete if a group can't be read. */
+/** Lists the branches in all key groups. If a group can't be read, the list is marked incomplete; the promise never rejects. */
 export async function branchesInGroups(
   { records, keys, read }: GroupScanOptions,
   nowMs: number,
@@ -63,8 +63,8 @@ async function branchesOf(group: GroupRead, nowMs: number, budget: { lookUps: nu
 }
 
 /**
- * The branch of the key at position `rank`, with the number of its keys from that position on. Undefined if that key has expired or belongs
- * to no branch.
+ * Returns the branch of the key at index `rank`, and the number of keys in that branch at or after `rank`. Returns undefined if the key has
+ * expired or belongs to no branch.
  */
 function branchAt(tree: GroupTree, rank: number, nowMs: number): BranchCount | undefined {
   const [first] = tree.keysAfter(rank, 1);

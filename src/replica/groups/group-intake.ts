@@ -1,14 +1,15 @@
 /**
- * Enables key groups, and migrates existing keys into them. The first live member does this for the whole cluster.
+ * Enables key groups, and migrates existing keys into them. A key group stores several keys in one record. The first live member runs these
+ * steps for the whole cluster:
  *
- * 1. Once the compatibility level allows it, the groups in the nodes file are copied to the cluster record. A new cluster gets them
- *    together with its level (members/level-rise.ts).
- * 2. Keys that are stored outside of their groups are migrated (outside-keys.ts), while clients are served.
- * 3. Once all writes that were issued before the groups were enabled have reached their replicas, and another scan finds no such key, the
- *    cluster record marks the groups as complete. From then on no node looks for keys outside of their groups.
+ * 1. Once the cluster's compatibility level supports groups, it copies the configured groups from the nodes file to the cluster record (the
+ *    agreed membership and settings). In a new cluster, the groups are set in the same update as the level (members/level-rise.ts).
+ * 2. It scans for keys that are still stored outside their groups, and migrates them (outside-keys.ts). Clients are served meanwhile.
+ * 3. It waits until all writes from before the groups were enabled have reached their replicas. If a further scan then finds no key to
+ *    migrate, it marks the groups as complete in the cluster record. From then on, no node looks for keys outside their groups.
  *
- * A scan for a group that is defined by a prefix skips other keys by the index. After a failure only the failed part is retried: the scan
- * resumes at its position, and keys that could not be migrated are remembered.
+ * If a group is defined by a prefix, its scan uses the index to skip unrelated keys. After a failure, the scan resumes where it stopped,
+ * and only the keys that failed to migrate are retried.
  */
 
 import type { SharedSettings } from '../../core/config.ts';
@@ -32,41 +33,41 @@ export interface GroupIntakeOptions {
   readonly records: Pick<NodeApi, 'scan' | 'wallNow'>;
   readonly keys: GroupKeys;
   readonly members: Pick<MembersApi, 'record' | 'set'>;
-  /** The groups of the nodes file. */
+  /** The group names that are configured in the nodes file. */
   readonly wanted: readonly string[];
   readonly outside: Pick<OutsideKeys, 'takeIn'>;
   readonly isFirst: () => boolean;
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
   readonly isSettled: () => Promise<boolean>;
-  /** Whether this disk has unreadable keys, which no scan lists. */
+  /** Whether this node's disk has corrupt records. Scans do not list their keys. */
   readonly hasUnreadable: () => Promise<boolean>;
   readonly observer: Observer;
 }
 
-/** A key that is stored outside of its group. */
+/** A key that has its own record and must be migrated into its group. */
 interface OutsideKey {
   readonly group: Uint8Array;
   readonly key: Uint8Array;
 }
 
-/** One search for all keys outside of their groups. It may take several iterations. */
+/** One complete search for keys to migrate. It may span several calls of `iterate`. */
 interface Pass {
-  /** The version of the cluster record at its start. */
+  /** The version of the cluster record when the pass started. */
   readonly version: number;
-  /** Whether all writes from before the groups had reached their replicas at its start. */
+  /** True if, when the pass started, all writes from before the groups were enabled had reached their replicas. */
   readonly isSettled: boolean;
-  /** The remaining scans, by their filters, and the position in the first of them. */
+  /** The filter of each remaining scan; undefined for a full scan. `from` is the position in the current scan. */
   readonly scans: (KeyFilter | undefined)[];
   from: ScanPlace;
   found: number;
-  /** Keys that could not be migrated yet. */
+  /** Keys that failed to migrate and will be retried. */
   failed: readonly OutsideKey[];
   hasMetUnreadable: boolean;
 }
 
 export class GroupIntake {
   readonly #options: GroupIntakeOptions;
-  /** The settings under which the last scan migrated every key that it found. */
+  /** The cluster settings, as JSON, at the time of the last pass that migrated every key that it found. */
   #cleanUnder: string | undefined;
   #pass: Pass | undefined;
 
@@ -83,17 +84,18 @@ export class GroupIntake {
     const mayBegin = isWanted && record.level >= levelFor.groups;
     const isDone = groups === undefined || keys.isWhole;
     if (record.next !== undefined || !isFirst() || (isDone && !mayBegin)) {
-      // Clients of a new cluster wait for its groups.
+      // Poll more often while the configured groups are not enabled yet, because clients of a new cluster are waiting for them.
       return isWanted ? replicaLimits.intakePauseMs : replicaLimits.intakeRestMs;
     }
     if (mayBegin) {
       await this.#set({ groups: wanted });
       return replicaLimits.intakePauseMs;
     }
-    // The next scan may find writes that are in flight now, or that a removed member brings when it returns.
+    // More keys to migrate can appear while old writes are in flight, or while a removed member may still return to hand over its data.
     const wasSettled = (record.removed ?? []).length === 0 && (await isSettled());
     const settings = JSON.stringify(record.settings);
-    // A further scan is slow, and can't be the final scan while such writes may still arrive, or keys are unreadable.
+    // Scans are slow, so do not repeat a successful pass while old writes may still arrive or a record is corrupt. Such a pass could not be
+    // the final one.
     const isClean = this.#cleanUnder === settings;
     if (isClean && ((await hasUnreadable()) || !wasSettled)) return replicaLimits.intakeRestMs;
     const pass =
@@ -105,8 +107,8 @@ export class GroupIntake {
     if (!isFinished) return replicaLimits.intakeRestMs;
     this.#cleanUnder = settings;
     const isFinal = pass.found === 0 && pass.isSettled && wasSettled && !hasMetUnreadable;
-    // Mark the groups as complete only if the settings are unchanged: under other settings, other keys may need migration. The final pass
-    // is kept, so that a failure to mark them causes no further scan.
+    // Mark the groups as complete only if the settings are unchanged, since new settings may require more keys to be migrated. Keep the
+    // final pass, so that a failed update of the cluster record can be retried without another scan.
     if (isFinal && groups !== undefined) await this.#set({ wholeGroups: groups }, record);
     else this.#pass = undefined;
     return replicaLimits.intakePauseMs;
@@ -121,7 +123,7 @@ export class GroupIntake {
     }
   }
 
-  /** Continues a pass. Resolves to whether it is finished, with all its keys migrated. */
+  /** Continues a pass. Resolves to true if all its scans have finished and every key that they found has been migrated. */
   async #advance(pass: Pass, { isSettled }: { readonly isSettled: boolean }): Promise<boolean> {
     const { records, outside, observer } = this.#options;
     const limit = replicaLimits.groupsReadAtOnce;
@@ -143,18 +145,18 @@ export class GroupIntake {
     const [migrated, left] = [pass.found - pass.failed.length - migratedBefore, pass.failed.length];
     observer.count('groups.taken-in', migrated);
     if (migrated + left > 0) {
-      const message = `${migrated} existing keys were migrated into their key groups${left > 0 ? `, and ${left} are left` : ''}`;
+      const message = `migrated ${migrated} existing keys into their key groups${left > 0 ? `; ${left} failed and will be retried` : ''}`;
       observer.log('info', 'groups.taken-in', message);
     }
     return pass.scans.length === 0 && left === 0;
   }
 
-  /** The key and its group, if the key is stored outside of that group. */
+  /** Returns the key and its group if the key needs to be migrated; otherwise an empty list. */
   #outsideOf({ key, digest }: KeyEntry): readonly OutsideKey[] {
     const { keys, records } = this.#options;
     const group = readsAsDeleted(digest, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));
     if (group === undefined || equalBytes(group, key)) return [];
-    // Copies, so that a remembered key does not keep a whole page of records in memory.
+    // Copy the bytes, so that a key that is kept for a retry does not hold a whole page of records in memory.
     return [{ group: copyOf(group), key: copyOf(key) }];
   }
 }

@@ -1,8 +1,9 @@
 /**
- * Expands key groups in a scan. A group is listed at the token of its record, with its keys in order.
+ * Expands key groups in a scan. A key group stores several keys in one record. Its keys are listed in sorted order, at the position of that
+ * record's token (key hash).
  *
- * A page may stop within a group, and the next page continues after the last key. So a key that exists throughout the scan is listed
- * exactly once, whatever happens to other keys.
+ * A page of results may end inside a group. The next page then resumes after the last key returned. So a key that exists throughout the
+ * scan is listed exactly once, even if other keys are added or deleted.
  */
 
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
@@ -24,7 +25,7 @@ import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { GroupTree, ListedKey } from './group-tree.ts';
 
-/** The keys of a group's record, or the reason why it could not be read. */
+/** The result of reading a group: its keys, or the reason why the read failed. */
 export type GroupRead =
   | {
       readonly kind: 'read';
@@ -65,7 +66,7 @@ export class GroupScan {
         : keys.filterForExpiring(expiringFromMs);
     const filter = filterNow();
     const page = await records.scan({ ...request, filter });
-    // Groups may be enabled while the request waits.
+    // Groups may have been enabled during the scan above. If that changed the filter, scan again.
     if (page.kind !== 'page' || !keys.isAny) return page;
     if (!hasSameGroups(filter, filterNow())) return await this.page(request);
     const entries: KeyEntry[] = [];
@@ -84,7 +85,7 @@ export class GroupScan {
           entries.push({ ...entry, keysOfGroup: group.tree.length });
           continue;
         }
-        // The group lost its last key while the page was read.
+        // The group's last key was deleted after the scan listed the group.
         if (group.tree.length === 0) continue;
         const behind = compareTokens(from, place) === 0 ? from.behind : undefined;
         const start = behind ?? startInGroup?.(group.tree.length);
@@ -102,7 +103,7 @@ export class GroupScan {
     return { kind: 'page', entries, next: page.next };
   }
 
-  /** Reads the contents of those entries that are key groups. */
+  /** Reads the contents of each entry that is a key group. */
   async #readEach(
     entries: readonly KeyEntry[],
     { client, timeoutMs }: ScanRequest,
@@ -112,21 +113,21 @@ export class GroupScan {
       const group = this.#options.keys.groupOf(keyBytes(entry.key));
       if (group === undefined) return [{ entry, group: undefined }];
       if (equalBytes(group, entry.key)) return [{ entry, group: await this.#options.read(group, options) }];
-      // A key that is stored outside of its group is listed until the migration is complete.
+      // This key belongs to a group but still has its own record. List it only while the migration into groups is in progress.
       return this.#options.keys.isWhole ? [] : [{ entry, group: undefined }];
     });
     return (await Promise.all(read)).flat();
   }
 }
 
-/** Groups are never removed, so comparing their number is enough. */
+/** Whether two filters cover the same groups. Groups are never removed, so it is enough to compare the counts. */
 function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter | undefined): boolean {
   return before?.hasTags === now?.hasTags && before?.tokens.length === now?.tokens.length;
 }
 
 /**
- * Up to `limit` keys with a prefix, after a given key or from a position, and whether there are more. Undefined if a page is
- * unavailable.
+ * Lists up to `limit` keys of a group that match `prefix`. `start` is the key to resume after, or the index to start at. `isCut` is true if
+ * more keys remain. Resolves to undefined if a page of the group's B+tree is unavailable.
  */
 async function listKeys(
   { tree, pages }: Extract<GroupRead, { readonly kind: 'read' }>,
@@ -157,7 +158,7 @@ function entryOf({ key, expiresAtMs }: ListedKey, { digest }: KeyEntry, place: T
   return { key, digest: { ...digest, tombstone: false, expiresAtMs }, place };
 }
 
-/** Where a key is listed: at its own token, or at that of its group. */
+/** The position of a key in a scan: the token of its group if it has one, otherwise its own token. */
 export function placeOfEntry({ key, place }: KeyEntry): ScanPlace {
   return place ?? tokenOf(key);
 }

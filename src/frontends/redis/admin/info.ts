@@ -1,8 +1,8 @@
 /**
  * The text of `INFO`: this node's statistics, with the sections and field names of Redis where they apply.
  *
- * A Redis field with no equivalent in this store is omitted, not faked. The exception is a field for which zero is accurate, such as
- * `rejected_connections`. Exporters and clients read many of these fields by name.
+ * A Redis field with no equivalent in this store is omitted, unless zero is an accurate value for it, as for `rejected_connections`.
+ * Metrics exporters and clients depend on many of the field names.
  */
 
 import { createHash } from 'node:crypto';
@@ -46,8 +46,8 @@ export function isInClusterMode(session: Session): boolean {
 }
 
 /**
- * The key counts of each database. An exact count has to list all keys, so it is used only for an explicit `INFO keyspace`. Even then, an
- * estimate is returned if there are too many keys or there is no quorum.
+ * The key counts of each database. An exact count requires a scan of all keys, so it is attempted only for an explicit `INFO keyspace`. It
+ * falls back to an estimate if there are too many keys or there is no quorum.
  */
 async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promise<Section> {
   const counted = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
@@ -148,7 +148,7 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
       ['pubsubshard_channels', node.messages.count('shards')],
     ],
     Replication: [
-      // Every node accepts writes.
+      // Every node accepts writes, so each reports itself as a master.
       ['role', 'master'],
       ['connected_slaves', 0],
       ['master_repl_offset', 0],

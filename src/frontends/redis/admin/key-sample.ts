@@ -1,9 +1,9 @@
 /**
- * Estimates the number of keys for `INFO`, which clients send as they connect. The cost is independent of the number of keys, and no peer
- * is queried.
+ * Estimates the number of keys for `INFO`. Clients send `INFO` whenever they connect, so the estimate takes constant time and queries no
+ * peer.
  *
  * The store knows how many records it holds. Tokens are key hashes, so the first records in token order are a random sample. The sample
- * shows what fraction of the keys is in each database, is deleted, or has an expiry.
+ * gives the fraction of keys in each database, and the fractions that are deleted or have an expiry.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -13,10 +13,14 @@ import { livingIn, type LivingKeys } from '../keys/living-keys.ts';
 
 /** The number of records in a sample. Each record costs one small read. */
 const sampleRecords = 64;
-/** How long a sample is reused, since the fractions change slowly. A sample that covers the whole store is never reused. */
+/**
+ * How long a sample is cached, since the mix of keys changes slowly. A sample that covers the whole store is not cached, so that its counts
+ * stay exact.
+ */
 const reusedMs = 1_000;
 /**
- * The maximum number of keys per key group to extrapolate from. A larger group is an outlier, so its remaining keys are counted only once.
+ * A key group stores several keys in one record. At most this many keys of a sampled group are extrapolated to the whole store. A larger
+ * group is an outlier, so its excess keys are added to the estimate without scaling.
  */
 const typicalGroupKeysMax = 100;
 
@@ -35,8 +39,9 @@ export class KeySample {
   }
 
   /**
-   * Estimates the number of keys in each database, counting only keys that pass `isShown`. `of` selects the whole cluster, or this node's
-   * share of it, for cluster-mode clients. The result is exact if the sample covers the whole store and every node holds all keys.
+   * Estimates the number of keys in each database, counting only keys that pass `isShown`. With `of` set to `share`, it estimates only this
+   * node's share of the keys, because cluster-mode clients add up the counts of all nodes. The result is exact if the sample covers the
+   * whole store and every node holds all keys.
    */
   async estimate(
     of: 'cluster' | 'share',
@@ -75,10 +80,7 @@ export class KeySample {
     return sample;
   }
 
-  /**
-   * Sets `keysOfGroup` on an entry. For a key group (several keys stored as one record), it is the number of keys in the group; otherwise
-   * 1.
-   */
+  /** Returns the entry with `keysOfGroup` set to the number of keys in its record: the size of the key group, or 1 for an ordinary key. */
   async #withGroupKeys(entry: KeyEntry): Promise<KeyEntry> {
     const { node } = this.#store;
     const group = node.groupOf(entry.key);

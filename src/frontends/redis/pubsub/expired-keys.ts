@@ -2,12 +2,13 @@
  * Detects when keys expire, even if no client reads them. This drives the keyspace event `expired` and the invalidation of client-side
  * caches.
  *
- * While `expired` events or broadcast tracking are enabled, the node tracks the expiry of every key. It scans the keys with an expiry
- * once, and then follows the change notifications of all nodes. After a gap in these, it scans only the recently written keys.
+ * While `expired` events or broadcast tracking are enabled, the node tracks the expiry of every key. It starts with one scan for all keys
+ * that have an expiry, and then follows the change notifications of all nodes. If it may have missed notifications (a gap), it scans again,
+ * but only for recently written keys.
  *
- * Each node invalidates the caches of its own clients, but only one node raises the event. The key's first live replica raises it and
- * announces this to all other nodes. If the announcement does not arrive in time, the next replica takes over. So, except during a network
- * partition, the event is raised once even if a node stalls or crashes.
+ * Each node invalidates the caches of its own clients, but only one node raises the event. The key's first live replica raises the event
+ * and announces to all other nodes that it has done so. If the announcement does not arrive in time, the next replica takes over. So,
+ * except during a network partition, the event is raised once even if a node stalls or crashes.
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -25,7 +26,7 @@ interface Server {
 export interface ExpiredKeysOptions {
   /** Whether the expiries of all keys need to be tracked. */
   readonly isWanted: () => boolean;
-  /** Called on every node when a key expires. The key is in its stored form. */
+  /** Called on every node when a key expires. The key includes its database prefix, if any. */
   readonly onExpired: (key: Uint8Array) => void;
   /** Whether the `expired` event is enabled. If so, one node calls `tell` to raise it. */
   readonly isEventWanted: () => boolean;
@@ -35,10 +36,10 @@ export interface ExpiredKeysOptions {
 const channel = Buffer.from('expired-keys');
 /** The width of a timer bucket. Keys that expire in the same bucket are checked together. */
 const bucketMs = 50;
-/** How long a replica waits for the previous replica to raise the event. */
+/** How long a replica waits for each replica ahead of it in the key's preference list to raise the event. */
 const delayPerRankMs = 1_000;
 const retryMs = 500;
-/** If gaps keep occurring, the pause after a scan is this many times its duration, up to `restMsMax`. */
+/** When rescans are needed back to back, the pause after each scan is this multiple of the scan's duration, capped at `restMsMax`. */
 const restFactor = 9;
 const restMsMax = 10_000;
 /** The maximum delay of one timer. Node's timers overflow at 2^31 ms. */
@@ -54,7 +55,7 @@ export class ExpiredKeys implements KeyNewsListener {
   readonly #buckets = new Map<number, Set<string>>();
   #followsAll = false;
   #isScanning = false;
-  /** The earliest timestamp that the next scan must cover; undefined if no scan is due. */
+  /** The next scan must cover all keys written at or after this timestamp. Undefined if no scan is pending. */
   #dueFromMs: number | undefined;
 
   constructor(server: Server, options: ExpiredKeysOptions) {
@@ -87,7 +88,7 @@ export class ExpiredKeys implements KeyNewsListener {
     if (!this.#isScanning) void this.#scanWhileDue();
   }
 
-  /** Schedules a check of a key for the time at which it expires. */
+  /** Tracks a key, and schedules a check at its expiry time. */
   expect(key: Uint8Array, expiresAtMs: number): void {
     const name = keyText(keyBytes(key));
     if (this.#expiries.size >= keysMax && !this.#expiries.has(name)) return;
@@ -120,7 +121,7 @@ export class ExpiredKeys implements KeyNewsListener {
     });
   }
 
-  /** Confirms with a quorum read that a key has expired, since a write through another node may have replaced the key or its expiry. */
+  /** Confirms with a quorum read that a key has expired, since a write through another node may have changed its value or expiry. */
   async #look(name: string, atMs: number): Promise<void> {
     const key = Buffer.from(name, 'latin1');
     const read = await this.#server.node.get({ key });
@@ -146,7 +147,7 @@ export class ExpiredKeys implements KeyNewsListener {
     const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
     const owners = node.placementOf(key).owners.filter((owner) => owner === node.id || up.has(owner));
     const rank = owners.includes(node.id) ? owners.indexOf(node.id) : owners.length;
-    // If this node has stalled, another node may already have raised the event. Wait longer, so that its announcement can arrive.
+    // If this node has stalled, another node may already have raised the event. Wait longer, so that the announcement can arrive.
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const tell = (): void => {
       if (this.#expiries.get(name) !== atMs) return;
@@ -162,7 +163,10 @@ export class ExpiredKeys implements KeyNewsListener {
     return this.#dueFromMs !== undefined;
   }
 
-  /** A gap during a scan needs another scan, since the first may have passed the changed keys. */
+  /**
+   * Scans until no scan is pending. If notifications are missed during a scan, another scan follows, because the running scan may already
+   * be past the changed keys.
+   */
   async #scanWhileDue(): Promise<void> {
     const { wallNow } = this.#server;
     this.#isScanning = true;
@@ -176,7 +180,10 @@ export class ExpiredKeys implements KeyNewsListener {
     this.#isScanning = false;
   }
 
-  /** Scans for keys with an expiry that were written from a time on, until no more keys can be tracked. Yields between pages. */
+  /**
+   * Finds and tracks the keys that have an expiry and were written at or after `expiringFromMs`. Stops early once `keysMax` keys are
+   * tracked. Yields between pages.
+   */
   async #scan(expiringFromMs: number): Promise<void> {
     const request = { expiringFromMs, limit: clientLimits.keysPageMax, cutsGroups: true };
     let from: ScanPlace | undefined = { high: 0, low: 0 };

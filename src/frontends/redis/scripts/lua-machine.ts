@@ -1,6 +1,6 @@
 /**
  * A sandboxed VM for Lua 5.1 (the version that Redis uses), running in a WebAssembly module. It can access only its own memory and the host
- * functions that it is given.
+ * functions that are passed to the constructor.
  *
  * Every run starts from the same memory snapshot. So a script's changes to globals, libraries or the state of `math.random` do not outlive
  * the run, and runs are deterministic. A run that exceeds its time or memory limit is aborted with a `CommandError`.
@@ -64,8 +64,8 @@ export type KeptMemory = readonly { readonly start: number; readonly bytes: Uint
 export type HostFunction = (stack: LuaStack) => number;
 
 /**
- * The WebAssembly import that instrumented loops call periodically to check the time limit. It is free for this purpose, because only Lua's
- * clock uses it, and scripts cannot access that clock.
+ * The name of the WebAssembly import that instrumented loops call periodically to check the time limit. The import can be repurposed
+ * because only Lua's clock uses it, and scripts cannot access that clock.
  */
 const asks = '_emscripten_get_now_is_monotonic';
 const pageBytes = 64 * 1024;
@@ -75,8 +75,8 @@ const longCopyBytes = pageBytes;
 /** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
 const countMask = 8;
 /**
- * The byte offset of `nCcalls`, the number of nested C calls, in a `lua_State`. The next field is `baseCcalls`, the value of `nCcalls` when
- * the thread was resumed (lstate.h of Lua 5.1).
+ * The byte offset of `nCcalls` in a `lua_State` (lstate.h of Lua 5.1). That field counts the nested C calls. The next field, `baseCcalls`,
+ * holds the count from when the thread was resumed. The thread can yield only if `nCcalls` does not exceed `baseCcalls`.
  */
 const waitingCallsAt = 52;
 /** If a thread can't pause now, the hook tries again after this many instructions. */
@@ -93,15 +93,15 @@ export class LuaMachine {
   readonly #functions: readonly HostFunction[];
   readonly main: LuaStack;
   /**
-   * The Lua thread (coroutine) in which scripts run. They need one because only a coroutine can yield. The first `resume` calls the
-   * function on the thread's stack.
+   * The Lua thread (coroutine) in which scripts run, since only a coroutine can yield. The first `resume` calls the function that is on the
+   * thread's stack.
    */
   readonly thread: LuaStack;
   readonly #threadState: number;
   readonly #pauseHook: number;
   readonly #memory: LuaMemory;
   readonly #initialBytes: number;
-  /** The memory at the start of every run. */
+  /** The initial memory snapshot, from which runs start by default. */
   readonly #snapshot: KeptMemory;
   readonly #stackStart: number;
   /** The process's CPU time at the start of the current time slice. */
@@ -171,7 +171,7 @@ export class LuaMachine {
 
   /** Runs `prepare`, then returns a snapshot from which later runs can start. Returns undefined if the VM's memory has grown. */
   keep(prepare: () => void): KeptMemory | undefined {
-    // Zero the heap first, so that leftovers of earlier runs are not copied into the snapshot.
+    // Zero the heap first, so that data left by earlier runs is not copied into the snapshot.
     this.#memory.bytes.fill(0, this.#stackStart);
     this.start();
     prepare();
@@ -255,8 +255,8 @@ export class LuaMachine {
 
   #imports(module: LuaModule): Imports {
     const imports: Imports = {};
-    // Replace all file, clock and environment imports with stubs that return -1 ("not permitted"). The Lua libraries that use them are not
-    // loaded.
+    // Replace all file, clock and environment imports with stubs that return -1 ("not permitted"). The Lua libraries that need these
+    // imports are not loaded.
     for (const { module: from, name } of WebAssembly.Module.imports(module)) {
       (imports[from] ??= {})[name] = () => -1;
     }
