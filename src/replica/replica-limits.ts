@@ -1,23 +1,24 @@
-/** The limits of a node's requests, consensus rounds, repair, pub/sub and buffers, each with the reason for its value. */
+/** Limits on a node's requests, consensus rounds, repair, pub/sub and buffers, with the rationale for their values. */
 
 const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const replicaLimits = {
   /**
-   * The number of slots in the hash table that records when this node last wrote each key with siblings. It is a power of two, and the
-   * table takes 2 MiB. Doubling it halves the rate at which causal contexts grow, until tombstone GC trims them.
+   * The number of slots in the hash table that records when this node last wrote each key that keeps siblings. It must be a power of two.
+   * The table takes 2 MiB. Hash collisions enlarge causal contexts until tombstone GC trims them, and doubling the table halves that
+   * growth.
    */
   siblingWriteSlots: 1 << 18,
   /** How long a node retries an update of the cluster record (membership and settings). This allows for several Paxos rounds. */
   recordRoundsMsMax: 10_000,
   /** How long a node waits for the other members to receive a newly chosen cluster record, before switching to that record itself. */
   recordToldMs: 200,
-  /** How long a node keeps running while peers reject it as unknown. A node that has just started needs this time to reach a majority. */
+  /** How long a node that peers reject as unknown waits before it exits. A newly started node needs this time to connect to a majority. */
   strangerGraceMs: 5_000,
   /**
-   * The maximum number of queued peer requests from a later placement epoch. They wait until this node enters that epoch, which takes an
-   * fsync or two.
+   * The maximum number of queued peer requests that belong to a later placement epoch. They wait until this node enters that epoch, which
+   * takes an fsync or two.
    */
   earlyRequestsMax: 4_096,
   /**
@@ -26,33 +27,33 @@ export const replicaLimits = {
    */
   probesPerHeartbeat: 6,
   /**
-   * The cluster advertises one node to clients that need a single address. Changes to that choice within this window are batched into one
-   * announcement, which costs two round trips with each peer.
+   * The cluster advertises one node to clients that need a single address. If the advertised node changes several times within this window,
+   * only one announcement is sent. An announcement costs two round trips with each peer.
    */
   namingAnnounceMs: 10,
   /** How long the advertised node waits at shutdown for its peers to pick a successor. That takes milliseconds unless a peer is frozen. */
   handOverMsMax: 3_000,
   /**
-   * When a node becomes unfit to be the advertised node, it keeps disconnecting Sentinel clients for `timing.peerDownAfterMs` times this
-   * factor. After that, no peer still advertises it.
+   * A node that can no longer be the advertised node keeps disconnecting Sentinel clients for this multiple of `timing.peerDownAfterMs`. By
+   * then, all peers have stopped advertising it.
    */
   shedClientsFactor: 3,
   /**
-   * How long a consensus round lets a peer stay silent before probing it, which is rarely needed under load. The probe has the same
-   * timeout.
+   * How long a peer may be silent before a consensus round probes it, and also the timeout of that probe. Under load, peers are rarely
+   * silent for this long.
    */
   quietPeerMs: 50,
   /**
-   * The maximum number of records in one atomic read, all of which stay in memory. They are read in batches of `recordsReadAtOnce`, so that
-   * other requests can run in between.
+   * The maximum number of records in one atomic read, which holds them all in memory. The records are read in batches of
+   * `recordsReadAtOnce`, so that other requests can run in between.
    */
   recordsReadTogetherMax: 50_000,
   recordsReadAtOnce: 1_000,
   /** The maximum number of unanswered requests per peer, which bounds the backlog for a paused peer. */
   peerRequestsInFlightMax: 16_384,
   /**
-   * A node exits if peers keep reporting for this long that its id is in use. If the other process were dead, they would have noticed by
-   * then.
+   * A node exits if peers keep reporting for this long that another process is using its id. If that process were dead, the peers would
+   * have noticed by then.
    */
   idInUseGraceMs: 10_000,
   /**
@@ -79,9 +80,12 @@ export const replicaLimits = {
    * that exceeds this limit is written on its own.
    */
   longWriteBytesMax: 8 * mebibyte,
-  /** The maximum time that a large write waits for admission. It is long enough to write `bodyBytesInFlightMax` bytes. */
+  /**
+   * The maximum time that a large write waits for admission. It is long enough to write out all the request bodies that may be in memory
+   * (`bodyBytesInFlightMax`).
+   */
   longWriteWaitMsMax: 30_000,
-  /** How often queued requests are checked for disconnected clients. A wait may exceed its limit by this much. */
+  /** How often the admission queue is checked for disconnected clients. A request may wait this much longer than its limit. */
   admissionSweepMs: 50,
   /**
    * A key group stores several keys in one record. `intakePauseMs` is the delay between scans for keys to migrate into their groups.
@@ -95,7 +99,7 @@ export const replicaLimits = {
   entriesCopiedAtOnce: 10_000,
   /** The number of keys that a scan lists from a key group per batch, so that only one batch's pages are in memory. */
   keysListedAtOnce: 1_000,
-  /** Each update of a key group also removes expired keys: at most the number of keys that it adds, plus this many. */
+  /** Each update of a key group also removes expired keys. It may remove as many keys as it adds, plus this number. */
   expiredPerChange: 100,
   /** The maximum number of updates in one consensus round. About this many queue up for a hot counter during a round. */
   changesPerRound: 256,
@@ -105,8 +109,8 @@ export const replicaLimits = {
    */
   changedBytesPerRound: 4 * mebibyte,
   /**
-   * The maximum number of versions of a large value that may wait while a lagging replica fetches the value's missing pages. A busy value
-   * gets a hundred versions per second, so further versions are refused. Their pages are fetched along with a later version.
+   * The maximum number of versions of one large value that may be queued while a lagging replica fetches the value's missing pages. Further
+   * versions are refused, because a hot value can get a hundred per second. Their pages are fetched along with a later version.
    */
   treeVersionsWaiting: 32,
   /**
@@ -115,17 +119,17 @@ export const replicaLimits = {
    */
   proposerBackoffMsMin: 2,
   proposerBackoffMsMax: 64,
-  /** How long a key counts as contended, and so needs a lease, after a conflict with another node. */
+  /** How long a key counts as contended after a conflict with another node. A node must acquire a lease to update a contended key. */
   contentionMs: 1_000,
   /**
-   * How long a node may keep starting rounds under one lease. Each extra round costs half as much as the first, but other nodes have to
-   * wait.
+   * How long a node may keep starting consensus rounds under one lease. Later rounds cost half as much as the first, but make other nodes
+   * wait longer for the lease.
    */
   leaseRoundsMs: 20,
   /** A lease on a key expires after this time unless it is extended. A consensus round takes less time, even on a busy machine. */
   keyLeaseMsMax: 250,
   /**
-   * The shortened timeout for a node that has already been silent for a full grace period. A node that is healthy but idle replies within
+   * The shortened timeout for a node that was already silent for the whole of the normal timeout. A healthy but idle node replies within
    * this time.
    */
   silentAnswerMs: 20,
@@ -134,11 +138,11 @@ export const replicaLimits = {
    * granting replica is unresponsive.
    */
   leaseWaitMsMax: 600,
-  /** The maximum extension of an update's timeout while the queue ahead of it makes progress. */
+  /** The maximum time by which a queued update's timeout is extended, as long as the updates ahead of it make progress. */
   keyQueueWaitMsMax: 10_000,
   /**
-   * How long other requests for a transaction's keys wait for it to be decided before they abort it. Its consensus rounds normally take
-   * less time.
+   * How long a request that is blocked by an undecided transaction waits before aborting that transaction. A transaction's consensus rounds
+   * normally take less time.
    */
   transactionGraceMs: 200,
   /** How often a blocked request checks whether the transaction that blocks it has been decided. */
@@ -154,11 +158,11 @@ export const replicaLimits = {
   abortsRemembered: 1_024,
   /** The maximum number of records that one transaction may read or write. A key group counts as one record. */
   recordsPerTransaction: 1_000,
-  /** The number of stored Paxos promises that one sweep checks for abandoned rounds. */
+  /** The maximum number of stored Paxos promises that one background sweep checks for abandoned rounds. */
   promisesPerSweep: 256,
   /**
-   * The maximum number of partitions per request for Merkle hashes up to a proposed tombstone GC watermark. Each hash requires a scan of
-   * all versions in its partition.
+   * The maximum number of partitions in one request for the Merkle hashes that validate a proposed tombstone GC watermark. Each hash
+   * requires a scan of all versions in its partition.
    */
   floorPartitionsPerRequest: 128,
   /** The number of local versions that anti-entropy lists, or looks up, per event-loop tick. Either batch takes about a millisecond. */
@@ -175,7 +179,7 @@ export const replicaLimits = {
   hintReplayBatchMin: 4,
   /** The maximum bytes of hints per batch. A slow disk writes this much in a tenth of a second. */
   hintReplayFrameBytes: 1 * mebibyte,
-  /** The maximum rate of hinted handoff to one target: a tenth of a gigabit link. */
+  /** The maximum rate of hinted handoff to one target: a tenth of the bandwidth of a gigabit link. */
   hintReplayBytesPerSecond: 12 * mebibyte,
   /**
    * The maximum number of hints stored per second for a replica that is up but misses writes. Anti-entropy repairs the remaining writes.
@@ -187,24 +191,21 @@ export const replicaLimits = {
   lateReplyRecordBytesMax: 16 * kibibyte,
   /** The minimum latency at which a peer is suspected of being slow. A garbage collection or a short burst of load can take this long. */
   suspectAfterMsMin: 20,
-  /** How often a suspect peer is sent an extra read, to check whether it has recovered. */
+  /** How often a peer that is suspected of being slow is sent an extra read, to check whether it has recovered. */
   probeMs: 250,
   /** The minimum delay before a read is hedged. A timer and a round trip take about this long. */
   hedgeAfterMsMin: 3,
   /** The number of hedged reads allowed in a burst. Beyond this, hedges are limited to a fraction of all reads. */
   hedgeBurst: 20,
-  /** The maximum read repairs in flight. Beyond this number, the next read or anti-entropy repairs the replica. */
+  /** The maximum number of read repairs in flight. Further repairs are skipped, and left to a later read or to anti-entropy. */
   readRepairsInFlightMax: 1_024,
   /** The minimum interval between two log lines for the same event. Suppressed lines are counted. */
   logRepeatMs: 1_000,
-  /** The maximum interval between two log lines of a continuing event. */
+  /** The maximum interval between two log lines for an event that keeps recurring. */
   logRepeatMsMax: 60_000,
-  /**
-   * The maximum number of versions that a replica lists per reply. That is half a millisecond of work each for the replica and the
-   * requester.
-   */
+  /** The maximum number of versions that a replica lists per reply. The replica and the requester each spend half a millisecond on them. */
   treeVersionsListed: 512,
-  /** The maximum bytes of records per anti-entropy reply. A reply may exceed it to include all records of one token. */
+  /** The maximum bytes of records per anti-entropy reply. A reply may exceed it to include all records that share a token (key hash). */
   treeRecordsBytesPerReply: 256 * kibibyte,
   /**
    * The maximum number of partitions whose Merkle hashes are compared in one round trip. The request is then 10 KiB, and the reply 20 KiB.
@@ -232,13 +233,13 @@ export const replicaLimits = {
    */
   healingShare: 0.2,
   healingShareUrgent: 0.4,
-  /** The maximum number of corrupt versions per partition in one inquiry to the other replicas. */
+  /** The maximum number of corrupt versions per partition that a node asks the other replicas about in one request. */
   damagedPerInquiry: 64,
   /** When anti-entropy sessions fail or fetch nothing, the interval between them grows, up to this multiple of the normal interval. */
   healingBackoffMax: 8,
   /**
-   * While writes continue and comparisons find nothing missing, the interval between comparisons grows, up to this multiple of the normal
-   * interval. They are costly because each examines every key written since the previous comparison.
+   * While writes continue and replica comparisons find nothing missing, the interval between comparisons grows, up to this multiple of the
+   * normal interval. Comparisons are costly, because each one examines every key written since the previous one.
    */
   comparisonPausesMax: 32,
   /**
@@ -246,10 +247,11 @@ export const replicaLimits = {
    * replica is then postponed.
    */
   catchUpVersionsMin: 256,
-  /** The maximum time for which that comparison is postponed, since the lagging replica may hold the only copy of a write. */
+  /** The maximum time for which a comparison with a lagging replica is postponed, since that replica may hold the only copy of a write. */
   catchUpMsMax: 60_000,
   /**
-   * The minimum number of partitions that the first request for a page of a cluster scan covers. Later requests cover as many as possible.
+   * The minimum number of partitions that a cluster scan covers in its first request for a page. If that request does not fill the page,
+   * later requests cover as many partitions as possible.
    */
   scanPartitionsMin: 16,
   /**
@@ -262,22 +264,20 @@ export const replicaLimits = {
    * take 2 MiB, and cover about a second on a busy node.
    */
   arrivalsRemembered: 65_536,
-  /**
-   * The maximum bytes of keys or records per batched RPC; the rest go into another RPC. This is well below the smallest frame size limit.
-   */
+  /** The maximum bytes of keys or records per batched RPC. Larger batches are split. This is well below the smallest frame size limit. */
   keysAtOnceBytesMax: 48 * kibibyte,
   /** How long a publishing node waits for other nodes to report how many subscribers received the message. */
   messageAnswerMs: 250,
   /**
-   * How long an out-of-order pub/sub message waits for an earlier message from the same node. Only large messages are overtaken, and the
-   * largest take this long to arrive on a slow network.
+   * How long an out-of-order pub/sub message waits for an earlier message from the same node. Only large messages can arrive late, and the
+   * largest take this long to transfer on a slow network.
    */
   messageGapMsMax: 5_000,
   /** The maximum number of out-of-order pub/sub messages that are buffered per sending node. */
   messagesHeldMax: 4_096,
   /**
-   * How often the replicas of a watched key are polled again, in case a reply was lost. With very many keys the interval is longer, so that
-   * at most `watchesPerSecond` keys are polled per second.
+   * How often the replicas of a watched key are polled again, in case a reply was lost. If very many keys are watched, the interval grows,
+   * so that at most `watchesPerSecond` keys are polled per second.
    */
   watchMsMin: 10_000,
   /** How often a watching client re-reads the key if a replica does not support watch requests. */

@@ -266,7 +266,7 @@ export class NodePorts {
     }
   }
 
-  /** The protocols that a client port accepts: TLS, plaintext or both, plus the protocols in `peers`. */
+  /** The protocols that a client port accepts: the `served` protocols over TLS, in plaintext or both, plus the protocols in `peers`. */
   #forClients(
     served: readonly PortProtocol[],
     port: () => SharedPort,
@@ -318,7 +318,7 @@ function sharesPort({ node, listen }: ServeSettings, observer: Observer): boolea
   return false;
 }
 
-/** The settings to send to a node that joins through this node, and which files the new node must have. */
+/** The settings to send to a new node that joins through this node, and the files that the new node must have. */
 function joinTermsOf({ shared, peerTls, users, tls }: ServeSettings): JoinTerms {
   return {
     settings: shared,
@@ -407,9 +407,9 @@ function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() =
 }
 
 /**
- * Loads Lua when the first Redis client connects. Loading it at startup would be wasted on the many nodes without such clients. Loading
- * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile. The two halves of the work run in
- * separate event-loop ticks, since each takes about 20 ms.
+ * Loads Lua when the first Redis client connects. Loading it at startup would be wasteful, since many nodes have no Redis clients. Loading
+ * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile. Loading has two stages of about 20 ms
+ * each, so they run in separate event-loop ticks.
  */
 function withLua(accept: PortProtocol['accept'], clock: Clock): PortProtocol['accept'] {
   let isLoaded = false;

@@ -1,4 +1,4 @@
-/** Limits of the store: for memory, and for background work. */
+/** Limits on the storage engine's memory use and background work. */
 
 const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
@@ -11,144 +11,164 @@ export const storageLimits = {
    * size limit.
    */
   siblingWritersMax: 4,
-  /** A larger value would block a peer connection for too long. Applications should split it. */
+  /** The highest allowed `valueBytesMax`. A larger value would block a peer connection for too long, so applications should split it. */
   valueBytesCeiling: 64 * mebibyte,
-  /** Distinct coordinators whose versions one store may hold, since an index slot has 16 bits for them. */
+  /** The maximum number of distinct writers (coordinators) whose versions one store may hold. An index slot has 16 bits for the writer. */
   actorsMax: 0xfff0,
   /**
-   * Bytes of appended entries that are queued for the log. Further writes are refused as OVERLOADED. The queue fits hints of the
-   * largest value for two replicas, in addition to small writes.
+   * The maximum bytes of entries queued for the log. Further writes are refused with `OVERLOADED`. This is enough for two replicas' hints
+   * of a maximum-size value, in addition to small writes.
    */
   logQueueBytesMax: 160 * mebibyte,
-  /** Bytes of the log's tail that stay in memory for reads: a few hundred thousand small records. The buffer grows with the log. */
+  /**
+   * The maximum bytes of the log's tail that are cached in memory for reads: a few hundred thousand small records. The buffer grows with
+   * the log, up to this size.
+   */
   logTailBytes: 24 * mebibyte,
   /**
-   * With at least this many clients whose writes share fsyncs, the next fsync is delayed a little, to include more writes. This
-   * saves fsyncs and replies. With two clients, or while the log takes less than `commitDelayFromWriteMs` for a write, the delay
-   * would cost more than it saves.
+   * Group commit delays the next fsync by `commitDelayMs` if at least `commitDelayFromArrivals` clients are writing concurrently. The delay
+   * collects more writes, which saves fsyncs and reply messages. It is skipped with fewer clients, or if a log write takes less than
+   * `commitDelayFromWriteMs`, because it would then cost more than it saves.
    */
   commitDelayFromArrivals: 3,
   commitDelayMs: 1,
   commitDelayFromWriteMs: 4,
-  /** Number of batches of small entries that may overtake a large batch before the large batch is written. */
+  /** The maximum number of batches of small entries that may be queued ahead of a waiting large batch. */
   longBatchOvertakenMax: 8,
-  /** Entries in one group commit. Adding them to the index takes a few milliseconds, and blocks other work. */
+  /** The maximum number of entries in one group commit. Adding them to the index blocks the event loop for a few milliseconds. */
   batchEntriesMax: 4_096,
-  /** Records up to this size are copied into the buffer of the batch; larger records are written from their own arrays. */
+  /** Records up to this size are copied into the batch's buffer. Larger records are written directly from their own arrays. */
   batchCopyBytesMax: 16 * kibibyte,
-  /** Larger batch buffers are freed after their batch. */
+  /** The maximum size of a batch buffer that is kept for reuse. A larger buffer is freed once its batch is written. */
   batchBufferBytesMax: mebibyte,
-  /** Default size of a full segment: large enough to keep segments few, and small enough to be compacted in a second. */
+  /**
+   * The default maximum size of a log segment: large enough to keep the number of segments low, and small enough to compact in a second.
+   */
   segmentBytesDefault: 64 * mebibyte,
-  /** On a small disk segments are smaller. The log's reserve and the dead bytes that may accumulate shrink with them. */
+  /**
+   * On a small disk, segments shrink so that `segmentsOfDiskMin` of them fit, but not below `segmentBytesMin`. The log's reserved space and
+   * the compaction threshold shrink in proportion.
+   */
   segmentBytesMin: mebibyte,
   segmentsOfDiskMin: 32,
-  /** Default minimum growth of the log between checkpoints. A larger index needs more growth (checkpoint-schedule.ts). */
-  checkpointAfterBytesDefault: 64 * mebibyte,
   /**
-   * Bytes of index tables copied for a checkpoint per event-loop tick: half a millisecond.
+   * The default for how much the log must grow between two checkpoints. The threshold is higher for a large index (checkpoint-schedule.ts).
    */
+  checkpointAfterBytesDefault: 64 * mebibyte,
+  /** The bytes of index tables that a checkpoint copies per event-loop tick. That takes half a millisecond. */
   checkpointTurnBytes: 256 * kibibyte,
   /** Bytes of a segment that recovery reads in one call. */
   segmentReadBytes: mebibyte,
-  /** Bytes of a segment that compaction reads in one call. Handling them blocks requests for about 2 ms. */
+  /** Bytes of a segment that compaction reads in one call. Processing them blocks the event loop for about 2 ms. */
   maintenanceReadBytes: 256 * kibibyte,
-  /** Entries that compaction handles per event-loop tick: about a millisecond. */
+  /** The number of entries that compaction processes per event-loop tick. That takes about a millisecond. */
   maintenanceEntriesPerTurn: 256,
   /**
-   * Share of the event loop's time for compaction. That is enough for 30,000 small entries a second, three times the writes of a
-   * busy node.
+   * The normal fraction of event-loop time for compaction. It is enough for 30,000 small entries per second, which is three times the write
+   * rate of a busy node.
    */
   maintenanceShare: 0.1,
-  /** Maximum share of time for compaction, when many dead bytes have accumulated. */
+  /** The maximum fraction of event-loop time for compaction. It applies when a lot of garbage has accumulated in the log. */
   maintenanceShareMax: 0.4,
-  /** Bytes of a large file that are written between two fsyncs. A client's write has to wait for each of these fsyncs. */
+  /** The bytes that background work writes to a large file between two fsyncs. It is small because these fsyncs delay clients' writes. */
   maintenanceSyncBytes: 256 * kibibyte,
-  /** Default for the bytes that compaction reads and writes a second: twenty times the writes of a busy node. */
+  /** The default limit on compaction I/O, in bytes read and written per second. It is twenty times the write rate of a busy node. */
   compactionBytesPerSecondDefault: 32 * mebibyte,
-  /** Default for the dead bytes that may accumulate before compaction, in full segments. */
+  /** The default amount of garbage that may accumulate in the log before compaction starts, as a multiple of the segment size. */
   compactionDeadSegmentsDefault: 4,
-  /** Index slots that compaction reads per event-loop tick, to find live entries: half a millisecond. */
+  /** The number of index slots that compaction scans for live entries per event-loop tick. That takes half a millisecond. */
   compactionSlotsSeenPerTurn: 16_384,
-  /** Index slots that compaction changes per event-loop tick: a millisecond if they are far apart in memory. */
+  /** The number of index slots that compaction updates per event-loop tick. That takes a millisecond if they are far apart in memory. */
   compactionSlotsPerTurn: 256,
-  /** Index slots that the removal of a tree's dead pages reads per event-loop tick: a millisecond. */
+  /** The number of index slots scanned per event-loop tick when removing a B+tree's obsolete pages. That takes a millisecond. */
   pageSlotsPerTurn: 8_192,
-  /** Index slots that a sweep of the index (`SlotWalk`) reads per event-loop tick: a millisecond. */
+  /** The number of index slots that a sweep of the index (`SlotWalk`) reads per event-loop tick. That takes a millisecond. */
   sweptSlotsPerTurn: 32_768,
   /**
-   * Index slots near recent versions that the Merkle hash of a partition up to a time may visit without yielding: three milliseconds.
-   * With more, the partition is hashed in slices.
+   * The maximum number of index slots to visit when computing a partition's Merkle hash up to a given time without yielding. That takes
+   * three milliseconds. If more slots would be needed, the partition is hashed over several event-loop ticks.
    */
   recentSlotsMax: 65_536,
   /** In a sweep, reading a record from the log costs as much as reading this many slots. */
   sweptSlotsPerRead: 256,
-  /** Index slots that a listing by prefix visits per event-loop tick (a millisecond or two), and at most for one page. */
+  /** The maximum number of index slots that a prefix scan visits per event-loop tick (a millisecond or two), and per page of results. */
   filteredSlotsPerTurn: 262_144,
   filteredSlotsMax: 8_388_608,
-  /** Segments of one store, since an index slot has 16 bits for them. */
+  /** The maximum number of log segments in one store. An index slot has 16 bits for the segment. */
   segmentsMax: 0xffff,
-  /** Bytes of zeros preallocated at a time past the end of a growing segment. Larger batches get no preallocation. */
+  /**
+   * The bytes of zeros that are preallocated at a time past the end of the active segment. A batch larger than `preallocatedForBytesMax`
+   * does not trigger preallocation.
+   */
   preallocatedBytes: mebibyte,
   preallocatedForBytesMax: 32 * 1024,
-  /** Size of a disk page, which the OS must read before a partial write unless it is cached. A power of two. */
+  /** The size of a disk page; it must be a power of two. Before a partial write to an uncached page, the OS has to read the page. */
   diskPageBytes: 4_096,
   /**
-   * Free space that makes a full disk writable again, as a share of a segment. With less, the node would flap between full and
-   * writable.
+   * The free space that a full disk needs before it accepts writes again, as a fraction of the segment size. With less, the node would flap
+   * between full and writable.
    */
   diskMarginShare: 1 / 16,
-  /** Pause between a refused write and the first trial write, and between trials. A trial takes all free space for a moment. */
+  /**
+   * While the disk is full, trial writes check whether space has been freed. This is the delay before each trial. A trial may briefly use
+   * up all free space.
+   */
   diskTrialPauseMs: 5_000,
-  /** Bytes that a trial writes at a time. */
+  /** The bytes that a trial on a full disk writes in one call. */
   diskTrialBytes: 256 * kibibyte,
-  /** Space reserved for small files such as `node-state.json`. */
+  /** The disk space reserved for small files such as `node-state.json`. */
   reserveBytes: 64 * kibibyte,
-  /** Zeros of the log's reserve that are written in one call. */
+  /** The bytes of zeros written in one call when reserving disk space for the log. */
   reserveWriteBytes: 256 * kibibyte,
-  /** The reserve grows with the log, each time by this share of a segment. */
+  /** The log's reserved space grows with the log, in increments of this fraction of the segment size. */
   reserveStepShare: 1 / 16,
-  /** Files of dead segments that are kept to be overwritten: usually as many as one compaction frees. */
+  /** The maximum number of obsolete segment files that are kept for reuse. One compaction usually frees about this many. */
   spareFilesMax: 5,
-  /** Corrupt ranges that are shown to the operator. The folder `quarantine` has all of them. */
+  /** The maximum number of corrupt log ranges that are reported to the operator. The `quarantine` directory contains all of them. */
   quarantinedMax: 100,
-  /** Entries in one page of a scan, each of which needs a read of its key. */
+  /** The maximum number of entries in one page of a scan. Each entry's key has to be read from the log. */
   scanPageMax: 1_000,
-  /** Records that a read of a token range handles per event-loop tick: half a millisecond. */
+  /** The number of records that a read of a token (key hash) range processes per event-loop tick. That takes half a millisecond. */
   treeRecordsPerTurn: 64,
-  /** Records in one page, plus any further records with the last token. The receiver decodes them at once, in a millisecond or two. */
+  /**
+   * The maximum number of records in one page of a token range. A page may exceed it to include all records of one token. The receiver
+   * decodes a page without yielding, in a millisecond or two.
+   */
   treeRecordsMax: 512,
-  /** Bytes that a scrub reads before it checks its rate: two milliseconds of work. */
+  /** The bytes that a scrub reads between two checks of its rate limit. That takes two milliseconds. */
   scrubPageBytes: 128 * kibibyte,
-  /** Entries closer than this are read together, since copying the gap is cheaper than another call. */
+  /** Log entries that are closer together than this are fetched in one read, since copying the gap is cheaper than another system call. */
   readGapBytesMax: 4 * kibibyte,
-  /** Reads up to this size go straight to the page cache (1 µs against 16 µs through the thread pool). */
+  /** Reads up to this size are synchronous. A read from the page cache then takes 1 µs, compared with 16 µs through the thread pool. */
   synchronousReadBytesMax: 64 * kibibyte,
-  /** Bytes of hints that one read returns, but always at least one hint. All of them are in memory at once. */
+  /** The maximum bytes of hints that one read loads into memory. A read always returns at least one hint, even if it is larger. */
   hintReadBytesMax: 8 * mebibyte,
-  /** Bytes of records that the conversion of an earlier engine merges at a time. */
+  /** The bytes of records per batch when importing data from an earlier storage engine's format. */
   conversionBatchBytes: 1 * mebibyte,
   /**
-   * Length of one section of a checkpoint. A whole section is in memory while it is read, and its checksum blocks the event
-   * loop for about 0.2 ms.
+   * The maximum size of one section of a checkpoint. A section is read into memory whole, and computing its checksum blocks the event loop
+   * for about 0.2 ms.
    */
   sectionBytesMax: 256 * kibibyte,
-  /** Maximum size of `cluster.json`: three records of 65,536 partitions with eight replicas each. */
+  /** Maximum size of `cluster.json`. It fits three cluster records, each with 65,536 partitions of eight replicas. */
   clusterFileBytesMax: 8 * mebibyte,
   /** Maximum size of `node-state.json`, which has a few short fields. */
   nodeStateBytesMax: 16 * kibibyte,
   /**
-   * Maximum size of `known-peers.json`. The members and as many former members take at most 70 KiB. compat(0.1.0): earlier releases
-   * kept all former members until the next start.
+   * Maximum size of `known-peers.json`. The current members, plus an equal number of former members, take at most 70 KiB. compat(0.1.0):
+   * the limit is much higher because earlier releases kept all former members until the next restart.
    */
   knownPeersBytesMax: 8 * mebibyte,
   /**
-   * Shortest interval between two saves of the lengths of peers' logs. Each takes two fsyncs, and a crash loses at most the last
-   * interval.
+   * The minimum interval between two saves of the peers' log lengths to `known-peers.json`. Each save takes two fsyncs. A crash loses at
+   * most one interval's updates.
    */
   knownPeersSaveMs: 5_000,
-  /** Number of keys cached in memory, so that a comparison need not read their entries: a power of two, 17 MiB. */
+  /**
+   * The number of keys cached in memory, so that comparing a key needs no read from the log. It must be a power of two. The cache takes 17
+   * MiB.
+   */
   keysRemembered: 262_144,
-  /** Number of keys cached in memory for Paxos promises. Promises are short-lived. */
+  /** The size of the separate key cache for Paxos promises. It is small because promises are short-lived. */
   promisedKeysRemembered: 4_096,
 } as const;

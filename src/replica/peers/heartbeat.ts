@@ -1,6 +1,6 @@
 /**
- * Probes peers, as probe-schedule.ts decides. Each reply shows that the peer is alive, and carries its clock, its condition (status flags
- * and progress counters) and the Merkle hash of the partitions that both nodes own.
+ * Sends heartbeat probes to peers, on the schedule from probe-schedule.ts. Each reply shows that the peer is alive. It also carries the
+ * peer's clock, its condition (status flags and progress counters) and the Merkle hash of the partitions that both nodes own.
  */
 
 import type { NodeId, Timing } from '../../core/config.ts';
@@ -18,13 +18,16 @@ export interface HeartbeatOptions {
   readonly timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs' | 'clockSkewMsMax'>;
   readonly clock: Pick<Clock, 'monotonicNow'>;
   readonly health: PeerHealth;
-  /** The RPCs of the current epoch. */
+  /** Returns the RPC client of the current configuration epoch. */
   readonly calls: () => Pick<RemoteCalls, 'ask'>;
   readonly pingFor: (peer: NodeId) => Ping;
   readonly condition: () => NodeCondition;
-  /** `askedAtMs` is monotonic. */
+  /** Called with each reply to a probe. `askedAtMs` is the monotonic time at which the probe was sent. */
   readonly onPong: (peer: NodeId, pong: Pong, askedAtMs: number) => void;
-  /** Called with the peers that have just become suspect, for nodes that probe them too but are not among this heartbeat's peers. */
+  /**
+   * Called with the peers that have just missed a probe. The callback can alert other nodes that probe the same peers but get no probes
+   * from this heartbeat.
+   */
   readonly onSuspects?: (peers: readonly NodeId[]) => void;
 }
 
@@ -59,8 +62,8 @@ export class Heartbeat {
   }
 
   /**
-   * Makes all live peers probe these nodes now; by default, this node. Needs a compatibility level that supports rumours (gossiped
-   * requests to probe a node).
+   * Asks all live peers to probe the nodes in `rumours` immediately; the default is this node. The cluster's compatibility level must
+   * support rumours (gossiped requests to probe a node).
    */
   announce(rumours: readonly NodeId[] = [this.#options.self]): void {
     const { health, clock } = this.#options;
@@ -68,7 +71,7 @@ export class Heartbeat {
     for (const peer of this.#schedule.peers) if (health.isUp(peer, nowMs)) this.probe(peer, rumours);
   }
 
-  /** Includes a peer in the next heartbeat, wherever the rotation stands. */
+  /** Schedules a probe of a peer for the next heartbeat, regardless of its position in the round-robin order. */
   probeNext(peer: NodeId): void {
     this.#schedule.probed(peer);
   }
@@ -91,8 +94,8 @@ export class Heartbeat {
   }
 
   /**
-   * How long a peer has been silent; `Infinity` if it is down. A healthy peer may be quiet for seconds, so this call probes a quiet peer,
-   * and its silence counts only once that probe is overdue.
+   * How long a peer has been unresponsive; `Infinity` if it is down. A healthy but idle peer may send nothing for seconds, so this call
+   * probes an idle peer. The peer's whole silence is reported only once that probe is overdue.
    */
   stalledMs(peer: NodeId): number {
     const { health, clock } = this.#options;
@@ -104,7 +107,10 @@ export class Heartbeat {
     return unansweredMs < replicaLimits.quietPeerMs ? unansweredMs : quietMs;
   }
 
-  /** Whether something has changed that peers act on. Progress counters count only when they reach zero. */
+  /**
+   * Whether this node's condition has changed, or its wall clock has jumped, since the last call. A progress counter counts as changed only
+   * when it reaches or leaves zero.
+   */
   #takeNews(nowMs: number): boolean {
     const { wallMs, toFetch, toHandOver, confirmedMs: _, regionLag, ...flags } = this.#options.condition();
     const state = JSON.stringify([flags, toFetch === 0, toHandOver === 0, regionLag?.ms === Infinity]);

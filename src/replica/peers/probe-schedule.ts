@@ -2,13 +2,13 @@
  * Decides which peers to probe at each heartbeat, and which rumours to spread (after SWIM, Das et al. 2002). A rumour is a node id sent
  * along with a probe; it asks the receiver to probe that node.
  *
- * A node probes its peers in rotation, a fixed number at each heartbeat, so idle traffic per node does not grow with the cluster. A peer
- * that leaves a probe unanswered is probed again at each heartbeat, and a rumour about it is sent to all peers. A node whose own status has
- * changed sends a rumour about itself.
+ * A node probes its peers round-robin (the "rotation"), a fixed number at each heartbeat, so idle traffic per node does not grow with the
+ * cluster. A peer that leaves a probe unanswered is probed again at each heartbeat, and a rumour about it is sent to all peers. A node
+ * whose own status has changed sends a rumour about itself.
  *
- * A rumour only triggers a direct probe. Nothing relays requests, so "up" has to mean that this node reaches the peer; clock readings,
- * Merkle hashes and status reports also come directly from the peer. If the cluster is so small that each heartbeat probes all peers,
- * rumours add nothing and none is sent.
+ * A rumour only triggers a direct probe. Requests are never relayed, so a peer counts as up only if this node can reach it directly. Clock
+ * readings, Merkle hashes and status reports also come directly from the peer. If the cluster is so small that each heartbeat probes all
+ * peers, rumours are unnecessary and are not sent.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -17,15 +17,15 @@ import { replicaLimits } from '../replica-limits.ts';
 
 /** How many heartbeats it takes to probe each peer once. */
 export function beatsPerRotation(cluster: { readonly peers: number; readonly level: number }): number {
-  // compat(level 4): earlier releases spread no rumours.
+  // compat(level 4): earlier releases do not support rumours, so every heartbeat probes all peers.
   if (cluster.level < levelFor.rumours) return 1;
   return Math.max(1, Math.ceil(cluster.peers / replicaLimits.probesPerHeartbeat));
 }
 
-/** What a node knows first-hand at a heartbeat. */
+/** The state that this node has observed directly, as of a heartbeat. */
 export interface PeerView {
   isUp(peer: NodeId): boolean;
-  /** Whether the peer has been silent since the last heartbeat's probe. */
+  /** Whether the peer has failed to reply to the previous heartbeat's probe. */
   isOverdue(peer: NodeId): boolean;
   /** Whether this node's status has changed since the last heartbeat. */
   readonly hasNews: boolean;
@@ -33,7 +33,7 @@ export interface PeerView {
 
 export interface Probes {
   readonly peers: readonly NodeId[];
-  /** The nodes that these peers should probe. */
+  /** The nodes that the probed peers are asked to probe. */
   readonly rumours: readonly NodeId[];
 }
 
@@ -43,7 +43,7 @@ export class ProbeSchedule {
   #rotation: readonly NodeId[] = [];
   #next = 0;
   #probesAll = true;
-  /** Peers whose latest probe has no answer yet, and whether a rumour about them has been sent or heard since. */
+  /** The peers with an outstanding probe. `isRumoured` is true once a rumour about the peer has been sent or received. */
   readonly #open = new Map<NodeId, { isRumoured: boolean }>();
 
   constructor(self: NodeId) {
@@ -58,7 +58,10 @@ export class ProbeSchedule {
     return !this.#probesAll;
   }
 
-  /** `phase`, from 0 to 1, shifts the start of the rotation. It is for peers in another region, among whose ids this node's has no place. */
+  /**
+   * Sets the peers to probe. `level` is the compatibility level. `phase`, from 0 to 1, shifts the start of the rotation. It is needed for
+   * peers in another region, where starting after this node's id would not spread the probes evenly.
+   */
   setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
     this.#probesAll = beatsPerRotation({ peers: peers.length, level }) === 1;
     const sorted = peers.toSorted();
@@ -68,14 +71,14 @@ export class ProbeSchedule {
     for (const peer of this.#open.keys()) if (!peers.includes(peer)) this.#open.delete(peer);
   }
 
-  /** The probes of one heartbeat. */
+  /** Returns the probes to send at this heartbeat. */
   beat(view: PeerView): Probes {
     const rotation = this.#rotation;
     if (this.#probesAll) return { peers: rotation, rumours: [] };
     const rumours = view.hasNews ? [this.#self] : [];
     const peers = new Set<NodeId>();
     for (const [peer, probe] of this.#open) {
-      // A peer that is down waits for its place in the rotation.
+      // A peer that is down is probed only when the rotation reaches it.
       if (!view.isUp(peer)) continue;
       peers.add(peer);
       if (probe.isRumoured || !view.isOverdue(peer)) continue;
@@ -90,10 +93,11 @@ export class ProbeSchedule {
     return { peers: [...peers], rumours };
   }
 
-  /** Takes a peer's rumours, and returns the nodes to probe at once. */
+  /** Handles rumours received from a peer, and returns the nodes to probe immediately. */
   hear(from: NodeId, rumours: readonly NodeId[]): readonly NodeId[] {
     const named = rumours.filter((node) => this.#rotation.includes(node));
-    // Probe a sender that names itself even if a probe is outstanding: the reply to that probe may predate its status change.
+    // If the rumour is about its sender, probe the sender even if a probe is outstanding. The reply to the earlier probe may predate the
+    // sender's status change.
     const toProbe = named.filter((node) => node === from || !this.#open.has(node));
     for (const node of named) if (node !== from) this.#open.set(node, { isRumoured: true });
     return toProbe;

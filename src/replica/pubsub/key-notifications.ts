@@ -1,10 +1,12 @@
 /**
- * Key change notifications ("news") between nodes, for writes through any node. They serve client-side caching, and clients that block
- * until a key expires.
+ * Notifies nodes of key changes ("news"), whichever node coordinated the write. The notifications serve client-side caching, and clients
+ * that block until a key expires.
  *
- * An interested node announces its interest to all nodes every second. The other nodes then notify only the interested nodes of each write
- * that has, or may have, taken effect. Without an interested node nothing is sent. Notifications may be lost with a connection, so they are
- * numbered, and one is sent every second even without changes. A missing number or a silence shows a node that it may have missed changes.
+ * A node with listeners announces its interest to all nodes every second. The other nodes then notify it of each write that has, or may
+ * have, taken effect. If no node is interested, nothing is sent.
+ *
+ * Notifications may be lost when a connection breaks. So they have sequence numbers, and each node sends a heartbeat notification every
+ * second even if no key has changed. If a number is skipped or the heartbeats stop, the receiver knows that it may have missed changes.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -30,38 +32,38 @@ import type { ChannelMessage } from '../../protocol/channel-messages.ts';
 import type { GoneKeysListener } from '../../storage/caches/store-caches.ts';
 import type { Subscriber } from './subscriptions.ts';
 
-/** Carries messages between nodes. */
+/** The pub/sub transport between nodes. */
 interface Messages {
   publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number>;
   subscribe(kind: 'nodes', name: Uint8Array, subscriber: Subscriber): void;
 }
 
 export interface KeyNewsListener {
-  /** A key has a new value. `expiresAtMs` is its expiry, 0 for none, or undefined if the key was deleted. */
+  /** Called when a key is written or deleted. `expiresAtMs` is the key's expiry time, 0 for no expiry, or undefined for a delete. */
   onChange(key: Uint8Array, expiresAtMs: number | undefined): void;
-  /** Some changes may have been missed. Their timestamps are `fromMs` or later. */
+  /** Called when changes may have been missed. The missed changes have timestamps of `fromMs` or later. */
   onGap(fromMs: number): void;
 }
 
-/** Is notified of the keys that this node's clients read. */
+/** A listener for the keys that this node's clients read. */
 export interface UsedKeysListener {
   /** False while the listener is not interested in any key. */
   readonly wantsAny: boolean;
-  /** True if the listener needs to know when this key was used last. */
+  /** True if the listener needs to be notified of reads of this key. */
   wants(key: KeyBytes): boolean;
   /** Called when a client has read the key. `dot` identifies the version that it read. */
   onUse(key: KeyBytes, dot: Dot): void;
 }
 
-/** A changed key (as a Latin-1 string) and its expiry; null if the key was deleted. */
+/** A changed key (as a Latin-1 string) and its expiry time. The expiry is null if the key was deleted. */
 type Changed = readonly [key: string, expiresAtMs: number | null];
 
 interface News {
   readonly node: string;
   readonly incarnation: number;
   /**
-   * A sequence number. It increases with each message that contains changes, including this one. It also skips a value to signal a gap: a
-   * period without notifications, or a change that was not reported.
+   * The sequence number. It is incremented before sending each message that contains changes. The sender skips a number to signal a gap: a
+   * period in which it sent no notifications, or a change that it could not report.
    */
   readonly number: number;
   readonly wants: boolean;
@@ -74,7 +76,7 @@ interface Heard extends Pick<News, 'incarnation' | 'number'> {
 
 const channel = new TextEncoder().encode('key-news');
 const beatMs = 1_000;
-/** After a node was silent for this long, some of its notifications may have been lost. */
+/** If a node is silent for this long, some of its notifications may have been lost. */
 const silenceMs = 2_500;
 /** How long a node keeps sending notifications after the last announcement of interest, so that a late announcement causes no gap. */
 const wantedMs = 5_000;
@@ -88,14 +90,14 @@ export class KeyNews {
   readonly #messages: Messages;
   readonly #listeners = new Set<KeyNewsListener>();
   readonly #heard = new Map<string, Heard>();
-  /** In monotonic time. */
+  /** The monotonic time until which at least one peer wants notifications. */
   #wantedUntilMs = -Infinity;
-  /** Until when each interested peer wants notifications. */
+  /** For each interested peer, the monotonic time at which its interest expires. */
   readonly #wantedBy = new Map<string, number>();
   readonly #readFloorMs: () => number;
-  /** The tombstone floor (GC watermark) at the last beat. No write that is still to be reported has an earlier timestamp. */
+  /** The tombstone GC watermark ("floor") as of the last heartbeat. It is a lower bound on the timestamps of all unreported writes. */
   #floorMs = 0;
-  /** That floor when this node began to listen, and when it last heard from each peer. */
+  /** The floor when this node started listening. `#floorsMs` holds, for each peer, the floor when its last notification arrived. */
   #firstFloorMs = 0;
   readonly #floorsMs = new Map<string, number>();
   #listensSinceMs = 0;
@@ -108,7 +110,7 @@ export class KeyNews {
     readonly incarnation: number;
     readonly clock: Clock;
     readonly messages: Messages;
-    /** The lowest tombstone floor of all partitions. */
+    /** Returns the lowest tombstone GC watermark of all partitions. */
     readonly floorMs: () => number;
   }) {
     this.#id = options.id;
@@ -121,7 +123,7 @@ export class KeyNews {
     });
   }
 
-  /** Resolves once every node that replies in time has started to notify this node. */
+  /** Adds a listener. Resolves once every peer has started to notify this node, or has timed out. */
   async listen(listener: KeyNewsListener): Promise<void> {
     if (this.#listeners.size === 0) {
       this.#listensSinceMs = this.#clock.monotonicNow();
@@ -137,12 +139,12 @@ export class KeyNews {
     this.#listeners.delete(listener);
   }
 
-  /** True if some node wants to know which keys change. */
+  /** True if this node or any peer wants key change notifications. */
   get isWanted(): boolean {
     return this.#listeners.size > 0 || this.#clock.monotonicNow() < this.#wantedUntilMs;
   }
 
-  /** A listener for cache evictions, which notifies interested nodes and `goneKeys`. */
+  /** A listener that forwards cache evictions to the interested nodes and to `goneKeys`. */
   get ofGoneKeys(): GoneKeysListener {
     const isEventWanted = (): boolean => this.goneKeys?.isWanted === true;
     const isNewsWanted = (): boolean => this.isWanted;
@@ -157,7 +159,7 @@ export class KeyNews {
     };
   }
 
-  /** Wraps requests, so that they also report the keys that they write and use. */
+  /** Wraps `requests` so that written keys are reported to the interested nodes, and keys that are read are reported to `usedKeys`. */
   telling(requests: ClientRequests): ClientRequests {
     return {
       get: (reads) => {
@@ -193,7 +195,7 @@ export class KeyNews {
   ): Promise<ChangeOutcome<Answer>> {
     const { usedKeys } = this;
     let changed: readonly Changed[] = [];
-    // Collect uses over all runs: a resumed change function does not read the same keys again.
+    // Accumulate reads across all calls of `decide`, because a call that resumes unfinished work does not read the same keys again.
     const uses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
     const note = (name: Uint8Array, dot: Dot): void => {
       const key = keyBytes(name);
@@ -215,17 +217,18 @@ export class KeyNews {
     return outcome;
   }
 
-  /** Wraps a snapshot of keys, so that each key counts as used when its value is looked up. */
+  /** Wraps a snapshot of keys, so that each lookup that finds a value is reported to `usedKeys`. */
   notingUses(read: HeldKeys): HeldKeys {
     const { usedKeys } = this;
     return usedKeys === undefined ? read : noting(read, (key, dot) => usedKeys.onUse(keyBytes(key), dot));
   }
 
-  /** Reports the keys of records that have arrived from another region. */
+  /** Sends notifications for records that were replicated from another region. */
   onArrival(records: readonly StoredRecord[], isOfGroup: (record: StoredRecord) => boolean): void {
     if (!this.isWanted) return;
     if (records.some(isOfGroup)) {
-      // The record of a group does not show which of its keys have changed. Other nodes notice the missing number.
+      // A key group stores several keys in one record, which does not show which of them changed. So report a gap instead: directly to the
+      // local listeners, and to other nodes by skipping a sequence number.
       this.#missed(this.#id);
       this.#number++;
       this.#clock.nextTurn(() => void this.#send());
@@ -242,7 +245,7 @@ export class KeyNews {
     this.#pass(changed);
     if (this.#clock.monotonicNow() >= this.#wantedUntilMs) return;
     this.#waiting.push(...changed);
-    // Changes of one tick share a message.
+    // Batch all changes of one event-loop tick into one message.
     if (this.#waiting.length === changed.length) this.#clock.nextTurn(() => void this.#send());
   }
 
@@ -252,7 +255,7 @@ export class KeyNews {
     }
   }
 
-  /** Sends the waiting changes to the interested nodes. Only an interested node's periodic announcement goes to all nodes. */
+  /** Sends the queued changes to the interested nodes. The heartbeat of a node that has listeners goes to all nodes instead. */
   #send(isBeat = false): Promise<number> {
     const changed = this.#waiting;
     this.#waiting = [];
@@ -292,10 +295,10 @@ export class KeyNews {
     }
   }
 
-  /** Reports a gap in the notifications from a node. */
+  /** Reports to the listeners that notifications from a node may have been missed. */
   #missed(node: string): void {
     const heardAtFloorMs = node === this.#id ? Infinity : (this.#floorsMs.get(node) ?? this.#firstFloorMs);
-    // Floors start again from zero when a cluster becomes a new region.
+    // Use the lower of the two floors, because floors are reset to zero when a cluster becomes a new region.
     for (const listener of this.#listeners) listener.onGap(Math.min(heardAtFloorMs, this.#floorMs));
   }
 
@@ -304,7 +307,8 @@ export class KeyNews {
     const nowMs = this.#clock.monotonicNow();
     if (wants) {
       const wasWanted = this.isWanted;
-      // This node has sent no notifications for a while. Skip a sequence number, so that earlier listeners detect the gap.
+      // If all interest had expired, this node has not been reporting changes. Skip a sequence number, so that listeners from before the
+      // pause detect the gap.
       if (nowMs >= this.#wantedUntilMs) this.#number++;
       this.#wantedUntilMs = nowMs + wantedMs;
       this.#wantedBy.set(node, this.#wantedUntilMs);

@@ -2,11 +2,11 @@
  * Pub/sub between nodes: delivers a message from a publisher on any node to the subscribers on all nodes.
  *
  * A message goes to every peer that may have subscribers, and each peer delivers it to its local subscribers. A peer is skipped only if it
- * has sent a filter that excludes the channel, and the peer updates that filter before it confirms a subscription (filter-updates.ts).
- * Messages are never stored or resent: a subscriber gets each at most once, and the messages of one node in the order in which they were
- * published there. While a peer is cut off, its subscribers miss the messages of other nodes.
+ * has sent a channel filter (a bitmap of its subscribed channels) that excludes the channel. The peer updates that filter before it
+ * confirms a subscription (filter-updates.ts). Messages are never stored or resent, so delivery is at most once. Messages published on the
+ * same node are delivered in order. While a node is disconnected, its subscribers miss the messages published on other nodes.
  *
- * Pub/sub involves no keys, so it continues during a placement change: its RPCs have no epoch.
+ * Pub/sub involves no keys, so its RPCs are not tied to a placement epoch, and it keeps working during membership changes.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -39,15 +39,18 @@ import { Subscriptions, type ListenerKind, type Subscriber } from './subscriptio
 /** The frontends' interface to pub/sub. */
 export interface MessagesApi {
   /**
-   * Sends a message to all subscribers, and resolves to the number of deliveries that nodes report in time. Throws
-   * `KEY_TOO_LARGE` or `VALUE_TOO_LARGE` before it sends anything. With `to`, only these peers and this node get the message.
+   * Sends a message to all subscribers, and resolves to the number of deliveries that the nodes report before a timeout. Throws
+   * `KEY_TOO_LARGE` or `VALUE_TOO_LARGE` before sending anything. If `to` is given, only those peers and this node receive the message.
    */
   publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number>;
-  /** How many subscriptions at this node a message would reach now. Throws the errors of `publish`. */
+  /** The number of subscriptions on this node that match a message. Throws the same errors as `publish`. */
   reachHere(message: ChannelMessage): number;
-  /** Throws `KEY_TOO_LARGE`. */
+  /** Adds a subscription. Throws `KEY_TOO_LARGE` if the channel name or pattern is too long. */
   subscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void;
-  /** Resolves once the subscriptions so far are in effect on all live nodes, and may be confirmed. Undefined if they already are. */
+  /**
+   * Resolves once all subscriptions added so far are in effect on all live nodes, so that they can be confirmed to the client. Returns
+   * undefined if they are already in effect.
+   */
   whenSubscribed(): Promise<void> | undefined;
   unsubscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void;
   /** How many channels or patterns have subscribers at this node. */
@@ -61,7 +64,7 @@ export interface MessagesApi {
 /** A peer that supports pub/sub. */
 export interface MessagePeer {
   readonly id: NodeId;
-  /** True if publishers wait for the peer's answer. */
+  /** True if the peer is up and is not suspected of being slow. Publishers wait for replies only from such peers. */
   readonly isPrompt: boolean;
   readonly isUp: boolean;
 }
@@ -69,24 +72,24 @@ export interface MessagePeer {
 /** The state of one connection to a peer. */
 interface Sent {
   readonly incarnation: number;
-  /** The stream (one per connection) and the sequence number of the latest message. */
+  /** The stream id, which increases with each connection, and the sequence number of the latest message sent on that stream. */
   stream: number;
   number: number;
-  /** True if the peer's latest answer is overdue: publishers then don't wait for the peer. */
+  /** True if the latest request to the peer timed out. Publishers then do not wait for the peer. */
   isSilent: boolean;
-  /** The channels for which the peer may have subscribers; undefined until it has sent a filter on this connection. */
+  /** A bitmap of the channels for which the peer may have subscribers; undefined until the peer sends one on this connection. */
   filter: { readonly bits: Uint8Array; readonly number: number } | undefined;
   readonly updates: FilterUpdates;
 }
 
-/** The channel on which a node sends its filter. Earlier releases have no subscriber for it, and send none. */
+/** The internal channel on which a node sends its filter. Earlier releases ignore this channel, and send no filter. */
 const filterChannel = new TextEncoder().encode('channel-filter');
 
-/** The messages from one incarnation of a peer. */
+/** The state for reordering the messages received from one incarnation of a peer. */
 interface Arrivals {
   readonly incarnation: number;
   readonly order: MessageOrder<() => void>;
-  /** Set while messages wait for an earlier one. */
+  /** Cancels the timeout for a missing message. It is set only while later messages are queued behind the missing message. */
   cancelTimer: CancelTimer | undefined;
 }
 
@@ -99,7 +102,7 @@ export class MessageExchange implements MessagesApi {
   readonly #peers: () => readonly MessagePeer[];
   readonly #wasStalled: () => boolean;
   readonly #confirmMsMax: number;
-  /** The filter updates that subscriptions wait for. */
+  /** The filter updates in flight. New subscriptions are confirmed only after these finish. */
   readonly #updating = new Set<Promise<void>>();
   readonly #calls: RemoteCalls;
   readonly #subscriptions = new Subscriptions();
@@ -110,7 +113,7 @@ export class MessageExchange implements MessagesApi {
     readonly id: NodeId;
     readonly incarnation: number;
     readonly valueBytesMax: number;
-    /** The lowest tombstone floor of all partitions. */
+    /** Returns the lowest tombstone GC watermark of all partitions. */
     readonly floorMs: () => number;
     readonly transport: Transport;
     readonly clock: Clock;
@@ -118,9 +121,11 @@ export class MessageExchange implements MessagesApi {
     readonly observer: Observer;
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
     readonly peers: () => readonly MessagePeer[];
-    /** Whether this node has stalled just now. Peers may have confirmed subscriptions without it meanwhile. */
+    /**
+     * Whether this node has recently stalled. If so, its copies of the peers' filters may lack subscriptions confirmed during the stall.
+     */
     readonly wasStalled: () => boolean;
-    /** How long a subscription waits for a silent peer: as long as that peer counts as up. */
+    /** How long a new subscription waits for an unresponsive peer. It equals the time after which that peer is considered down. */
     readonly confirmMsMax: number;
   }) {
     this.#wasStalled = options.wasStalled;
@@ -151,7 +156,7 @@ export class MessageExchange implements MessagesApi {
       for (const { id, isPrompt, isUp } of this.#peers()) {
         const sent = this.#sent.get(id);
         if (sent === undefined || to?.has(id) === false) continue;
-        // The filter of a peer that is down may be out of date.
+        // Ignore the filter of a peer that is down, since it may be out of date.
         if (bit !== undefined && isUp && sent.filter !== undefined && !hasBit(sent.filter.bits, bit))
           continue;
         const isAwaited = isPrompt && !sent.isSilent;
@@ -173,7 +178,7 @@ export class MessageExchange implements MessagesApi {
   #check({ channel, content }: ChannelMessage): void {
     checkName(channel);
     if (content.length <= this.#valueBytesMax) return;
-    const text = `a message of ${content.length} bytes; at most ${this.#valueBytesMax} are allowed`;
+    const text = `the message has ${content.length} bytes; at most ${this.#valueBytesMax} are allowed`;
     throw new StoreError('VALUE_TOO_LARGE', text);
   }
 
@@ -207,7 +212,7 @@ export class MessageExchange implements MessagesApi {
     return this.#subscriptions.count(kind);
   }
 
-  /** Answers a peer. */
+  /** Handles a pub/sub request from a peer. */
   answer(from: PeerIdentity, request: ChannelRequest): ChannelReply | Promise<ChannelReply> {
     if (request.kind === 'subscriptions') return this.census.answer(request);
     return new Promise((resolve) => this.#onMessage(from, request, resolve));
@@ -245,7 +250,7 @@ export class MessageExchange implements MessagesApi {
     this.#calls.onDisconnected(peer);
   }
 
-  /** Sends a message to one peer, and calls `onEnd` once with the number of deliveries there, if it answers. */
+  /** Sends a message to one peer. Calls `onEnd` once, with the peer's number of deliveries, or with undefined if the request failed. */
   #send(
     peer: NodeId,
     sent: Sent,
@@ -271,7 +276,7 @@ export class MessageExchange implements MessagesApi {
     const arrivals = this.#arrivalsFrom(from);
     const isFilter = this.#noteFilter(from.id, message, place.number);
     const deliver = (): void => onEnd({ kind: 'published', deliveries: this.#deliver(message) });
-    // A subscription waits for the acknowledgement of a filter, so a filter does not wait for earlier messages.
+    // Acknowledge a filter immediately, without waiting for earlier messages, because a subscription on the sender is blocked on it.
     if (isFilter) deliver();
     for (const next of arrivals.order.take(place, isFilter ? () => undefined : deliver)) next();
     if (arrivals.order.waiting > replicaLimits.messagesHeldMax) this.#giveUp(arrivals);
@@ -328,6 +333,6 @@ export class MessageExchange implements MessagesApi {
 
 function checkName(name: Uint8Array): void {
   if (name.length <= limits.keyBytesMax) return;
-  const message = `a channel of ${name.length} bytes; at most ${limits.keyBytesMax} are allowed`;
+  const message = `the channel name has ${name.length} bytes; at most ${limits.keyBytesMax} are allowed`;
   throw new StoreError('KEY_TOO_LARGE', message);
 }

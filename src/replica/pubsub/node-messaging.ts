@@ -17,7 +17,7 @@ interface MessagingParts {
   readonly nodeClock: NodeClock;
   readonly health: PeerHealth;
   readonly suspicion: PeerSuspicion;
-  /** The other members at present. */
+  /** Returns the other current members of the cluster. */
   readonly peers: () => readonly NodeId[];
   readonly ownersOf: (token: Token) => readonly NodeId[];
 }

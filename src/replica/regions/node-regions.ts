@@ -12,8 +12,8 @@ import type { Tenure } from '../tenure.ts';
 import { RegionPeers } from './region-peers.ts';
 
 /**
- * Components that are created after `RegionPeers`, and so are looked up on use. Each new cluster record creates a new `Tenure`, which holds
- * the components of that configuration epoch.
+ * Components that are created after `RegionPeers`, and so are looked up on each use. A `Tenure` holds the components of one configuration
+ * epoch, and is replaced whenever the cluster record (membership and settings) changes.
  */
 export interface PresentParts {
   readonly membership: Pick<Membership, 'answer' | 'givenUpBy'>;
@@ -28,7 +28,7 @@ export function regionsOf(
     readonly nodeClock: NodeClock;
     readonly condition: () => NodeCondition;
     readonly present: () => PresentParts;
-    /** Probes the members of this region. */
+    /** The heartbeat that probes the members of this node's own region. */
     readonly heartbeat: Pick<Heartbeat, 'announce'>;
   },
 ): RegionPeers {

@@ -1,12 +1,13 @@
 /**
- * The nodes of other regions. They are peers but not members: they have no part in placement, quorums, hints, votes or clock checks.
+ * Tracks and communicates with the nodes of other regions. They are peers but not members: they take no part in placement, quorums, hints,
+ * consensus or clock checks.
  *
- * Each region is asked for its cluster record, which lists its replicas. Requests to those replicas carry a fingerprint ("mark") of that
- * record in their epoch field (core/ring/regions.ts), so a request is either served under the settings that its sender knows, or refused.
- * Heartbeats and requests for the cluster record have no epoch.
+ * This node fetches each region's cluster record (its membership and settings), which lists the region's replicas. Requests to those
+ * replicas carry a fingerprint ("mark") of that record in their epoch field (core/ring/regions.ts). The receiver refuses a request unless
+ * the fingerprint matches its own record. Heartbeats and requests for the cluster record have no epoch.
  *
- * These nodes are probed in a rotation of their own (peers/probe-schedule.ts). A suspicion about one of them goes to the members of this
- * region, which then probe that node too.
+ * Nodes of other regions are probed round-robin, separately from members (peers/probe-schedule.ts). If such a node misses a probe, this
+ * node asks the other members of its own region to probe that node too.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -48,8 +49,8 @@ import { regionLimits } from './region-limits.ts';
 import type { RegionStatus } from './regions-api.ts';
 
 /**
- * The requests that replicas serve for other regions: anti-entropy, page and tombstone GC queries, and puts, which are handled like hinted
- * handoff.
+ * The requests that replicas serve for other regions: anti-entropy requests, reads of the pages of large collections, tombstone GC queries,
+ * and puts. The puts are handled like hinted handoff.
  */
 export type RegionRequest =
   | PutRequest
@@ -70,16 +71,16 @@ export interface RegionPeersOptions {
   readonly answerRecord: (request: RecordRequest) => Promise<Reply>;
   /** Serves a request under the current placement. Never rejects. */
   readonly answer: (request: RegionRequest, from: NodeId) => Promise<Reply>;
-  /** Called at each heartbeat while another region is known to have removed this region. */
+  /** Called at each heartbeat once this node knows that the region `by` has removed this node's region from the cluster. */
   readonly onGivenUp: (by: string) => void;
-  /** Asks the members of this region to probe these nodes of another region. */
+  /** Asks the members of this node's region to probe `peers`, which are unresponsive nodes of another region. */
   readonly onSuspects: (peers: readonly NodeId[]) => void;
 }
 
-/** A region with which records are exchanged now. */
+/** A region with which replication is currently active. */
 export interface HeardRegion {
   readonly name: string;
-  /** All nodes that may write records there: its current and removed members. */
+  /** All nodes that may write records in that region: its current and removed members. */
   readonly nodes: readonly NodeId[];
   readonly ownersOf: (partition: number) => readonly NodeId[];
   readonly calls: RemoteCalls;
@@ -90,23 +91,23 @@ interface KnownRegion {
   record?: ClusterRecord;
   heard?: HeardRegion;
   isAsked?: boolean;
-  /** Set if that region has rejected this node as unknown: the version of its cluster record since which it has not listed this region. */
+  /** Set if the other region has rejected this node as unknown: the version of its cluster record that removed this node's region. */
   strangerSince?: number;
 }
 
 export class RegionPeers {
   readonly #options: RegionPeersOptions;
   readonly #beganAtMs: number;
-  /** Requests that clients of one region send to another. */
+  /** Forwards client requests to a key's home region, and serves the requests that other regions forward. */
   readonly homeRequests: HomeRequests;
   readonly #health: PeerHealth;
   readonly #heartbeat: Heartbeat;
   /** Each peer's wall clock minus this node's monotonic clock, as of the peer's last reply to a probe. */
   readonly #clockOffsetsMs = new Map<NodeId, number>();
-  /** For heartbeats, requests for the cluster record, and forwarded client requests. */
+  /** The RPC client for requests without an epoch: heartbeats, requests for the cluster record, and forwarded client requests. */
   readonly #talk: RemoteCalls;
   readonly #regionOf = new Map<NodeId, KnownRegion>();
-  /** Connected nodes of other regions that this region's cluster record does not list yet, with the identities of their clusters. */
+  /** Maps connected nodes of other regions to their cluster's `founding` fingerprint. The local cluster record may not list them yet. */
   readonly #unnamed = new Map<NodeId, number>();
   #known: readonly KnownRegion[] = [];
   #own: ClusterRecord | undefined;
@@ -168,24 +169,24 @@ export class RegionPeers {
     return this.#health.silentMs(peer, this.#options.clock.monotonicNow());
   }
 
-  /** See `TransportHandler.unansweredMs`. For a node that is in no known region, and so is never probed, all silence counts. */
+  /** See `TransportHandler.unansweredMs`. A node in no known region is never probed, so the result for it is `Infinity`. */
   unansweredMs(peer: NodeId): number {
     if (!this.#regionOf.has(peer)) return Infinity;
     return this.#health.unansweredMs(peer, this.#options.clock.monotonicNow());
   }
 
-  /** Probes the nodes of other regions that a rumour names. */
+  /** Handles rumours (gossiped requests to probe a node) by probing the named nodes of other regions. */
   onRumours(from: NodeId, rumours: readonly NodeId[]): void {
     this.#heartbeat.onRumours(from, rumours);
   }
 
-  /** All other regions, if records are being exchanged with every one of them; otherwise undefined. */
+  /** All other regions, if replication is active with every one of them; otherwise undefined. */
   get all(): readonly HeardRegion[] | undefined {
     const heard = this.heard;
     return heard.length === this.#known.length ? heard : undefined;
   }
 
-  /** The part of this node's heartbeats that is about other regions. */
+  /** The fields of this node's heartbeat replies that concern other regions. */
   get condition(): Pick<NodeCondition, 'lacksRegion' | 'regionLag'> {
     const lacksRegion = this.#known.some(({ region }) => !region.nodes.some(({ id }) => this.isUp(id)));
     return {
@@ -198,14 +199,14 @@ export class RegionPeers {
     return this.#known.flatMap(({ heard }) => heard ?? []);
   }
 
-  /** The cluster records of the other regions that know this region. */
+  /** The cluster records of the other regions, omitting any record that does not list this region. */
   get records(): readonly ClusterRecord[] {
     return this.#known.flatMap(({ record }) =>
       record !== undefined && this.#isKnownTo(record) ? record : [],
     );
   }
 
-  /** The region of one of its nodes, if records are exchanged with it now. */
+  /** The region to which a peer belongs; undefined unless replication with that region is active. */
   heardWith(peer: NodeId): HeardRegion | undefined {
     return this.#regionOf.get(peer)?.heard;
   }
@@ -226,7 +227,7 @@ export class RegionPeers {
     });
   }
 
-  /** The lag that a region's nodes have reported. While all of them are down, the time since the last contact is added. */
+  /** The replication lag that a region's nodes have reported. If all of them are down, the time since the last contact is added. */
   #lagOf({ region, record }: KnownRegion): RegionLag | undefined {
     const ids = (record?.members ?? region.nodes).map(({ id }) => id);
     const up = ids.filter((id) => this.isUp(id));
@@ -238,8 +239,8 @@ export class RegionPeers {
   }
 
   /**
-   * How far the other region's clocks are ahead of this node's. The smallest difference counts, since a single clock
-   * may be wrong. 0 if it is too small for heartbeats to measure.
+   * How far the other region's clocks are ahead of this node's clock. Uses the smallest difference to any remote node, since a single clock
+   * may be wrong. Returns 0 if the difference is too small for heartbeats to measure.
    */
   get clockAheadMs(): number {
     const { clock } = this.#options;
@@ -259,14 +260,14 @@ export class RegionPeers {
     for (const known of this.#known) this.#listen(known);
   }
 
-  /** Applies a cluster record of this region. */
+  /** Switches to a new cluster record of this node's own region. */
   follow(record: ClusterRecord): void {
     const { regions } = record;
     this.#own = record;
     this.#mark = regions && exchangeMark(record);
     const before = this.#known;
     this.#known = (regions?.others ?? []).map((region) => {
-      // A re-created region has another id, so all state about it is stale.
+      // A re-created region has a different id. Discard the state that was kept for the old region.
       const known = before.find(({ region: { id = region.id, founding } }) => {
         return founding === region.founding && id === region.id;
       });
@@ -282,7 +283,7 @@ export class RegionPeers {
     this.homeRequests.follow(regions);
   }
 
-  /** Assigns newly joined nodes to their region, so that they can be asked for its cluster record, which lists them. */
+  /** Assigns connected but unlisted nodes to their region, so that this node can fetch that region's newer cluster record from them. */
   #lookUnnamed(): void {
     for (const [id, founding] of this.#unnamed) {
       const known = this.#known.find(({ region }) => region.founding === founding);
@@ -291,14 +292,14 @@ export class RegionPeers {
     this.#followPeers();
   }
 
-  /** Peers are probed in rotation only once the compatibility levels of all regions allow it. */
+  /** Updates the set of peers to probe. Round-robin probing is used only if the compatibility levels of all regions support it. */
   #followPeers(): void {
     const peers = [...this.#regionOf.keys()];
     const levels = [this.#own, ...this.#known.map(({ record }) => record)].map(
       (record) => record?.level ?? 0,
     );
     this.#health.setPeers(peers);
-    // Members start at different places, so that each peer is probed by some member at every heartbeat.
+    // Each member starts at a different offset in the probe order, so that at every heartbeat each peer is probed by some member.
     const members = this.#own?.members ?? [];
     const rank = members.findIndex(({ id }) => id === this.#options.config.id);
     this.#heartbeat.setPeers(peers, Math.min(...levels), rank < 0 ? 0 : rank / members.length);
@@ -313,15 +314,15 @@ export class RegionPeers {
     return [...owners.filter((id) => up.includes(id)), ...up.filter((id) => !owners.includes(id))];
   }
 
-  /** The default home region, if it is another region and all its nodes are down. */
+  /** The name of the default home region, if it is not this region and all its nodes are down; otherwise undefined. */
   get missingHome(): string | undefined {
     const { usual } = this.homeRequests;
     return usual === undefined || this.#nodesFor(usual, new Uint8Array(0)).length > 0 ? undefined : usual;
   }
 
   /**
-   * The next edit of this region's cluster record. One is due if another region has removed this region, has changed its nodes, or has been
-   * assigned an id.
+   * The next edit to apply to this region's cluster record, if any. An edit is needed if another region has removed this region, has
+   * changed its own node list, or has been assigned an id.
    */
   dueEdit(record: ClusterRecord): RecordEdit | undefined {
     const by = this.#givenUpBy;
@@ -366,8 +367,8 @@ export class RegionPeers {
   }
 
   /**
-   * Records that a peer rejects this node as unknown, and has done so since version `since` of its cluster record. Returns false for a peer
-   * in this region.
+   * Records that a peer has rejected this node as unknown, starting with version `since` of the peer's cluster record. Returns false if the
+   * peer is not a node of another known region.
    */
   unknownTo(peer: NodeId, since: number): boolean {
     const known = this.#regionOf.get(peer);
@@ -379,7 +380,7 @@ export class RegionPeers {
     return this.#options.clock.wallNow();
   }
 
-  /** The region that has removed this region since the two were connected; undefined if there is none. */
+  /** The name of a region that has removed this region since the two were linked; undefined if there is none. */
   get #givenUpBy(): string | undefined {
     const by = this.#known.find(({ region: { metAt = 0 }, record, strangerSince = 0 }) => {
       const former = record?.regions?.former?.find(({ founding }) => founding === this.#own?.founding);
@@ -413,7 +414,7 @@ export class RegionPeers {
     this.homeRequests.lost(peer);
   }
 
-  /** Never throws. */
+  /** Handles a frame from a node of another region. Never throws. */
   onFrame(from: PeerIdentity, frame: Uint8Array): void {
     const { clock, observer } = this.#options;
     this.#health.heard(from.id, clock.monotonicNow());
@@ -443,7 +444,7 @@ export class RegionPeers {
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: clockReading() }, reply);
     for (let tries = 1; !transport.send(from.id, frame, longTailOf(reply)); tries++) {
       observer.count('replies.dropped');
-      // Client requests are forwarded only once, so sending their replies is retried. Other requests are retried by their senders.
+      // A forwarded client request is never resent, so retry sending its reply. For other requests, the sender retries instead.
       if (reply.kind !== 'forwarded' || tries === regionLimits.homeAnswerTries) return;
       await sleep(clock, regionLimits.homeAnswerPauseMs);
     }
@@ -459,10 +460,11 @@ export class RegionPeers {
     if (request.kind === 'forward' || request.kind === 'forward-end') {
       return await this.homeRequests.answer(from, request);
     }
-    // Only members may vote on the cluster record, so other regions may only read it.
+    // Only members may vote on the cluster record. Other regions have read-only access.
     if (request.kind === 'record' && request.step === 'ask') return await answerRecord(request);
-    if (!isForRegions(request)) return refused('BAD_REQUEST', `a ${request.kind} from another region`);
-    if (epoch !== this.#mark) return refused('PLACEMENT_MISMATCH', 'this region has another cluster record');
+    if (!isForRegions(request))
+      return refused('BAD_REQUEST', `this ${request.kind} request is not accepted from another region`);
+    if (epoch !== this.#mark) return refused('PLACEMENT_MISMATCH', 'cluster record fingerprint mismatch');
     return await answer(request, from.id);
   }
 
@@ -474,7 +476,7 @@ export class RegionPeers {
     known.isAsked = false;
     const theirs = reply.kind === 'record' ? reply.record : undefined;
     if (theirs?.founding !== known.region.founding || !this.#isNews(theirs, known)) return;
-    // This region may have switched to another cluster record meanwhile.
+    // Look up the region again, since the local cluster record may have changed during the request.
     const present = this.#regionOf.get(peer);
     if (present === undefined) return;
     present.record = theirs;
@@ -489,24 +491,24 @@ export class RegionPeers {
   /** Whether `theirs` is the region's current cluster record, and differs from the cached record. */
   #isNews(theirs: ClusterRecord, { region, record }: KnownRegion): boolean {
     if (record === undefined || theirs.version > record.version) return true;
-    // A lost region may have been re-created, so a lower version can be current. But ignore a node that is merely behind: other nodes of
-    // its region then report a higher version.
+    // A lost region may have been re-created, so a record with a lower version can be current. But the record may also come from a lagging
+    // node. In that case other nodes of the region report a higher version, and the record is ignored.
     const up = region.nodes.map(({ id }) => id).filter((id) => this.isUp(id));
     const isLatest = up.every((id) => (this.conditionOf(id)?.epoch ?? 0) <= theirs.version);
     return isLatest && recordText(theirs) !== recordText(record);
   }
 
-  /** Why no records are exchanged with a region; undefined if they are. */
+  /** The reason why replication with a region is blocked; undefined if it is not blocked. */
   #problemWith({ region, record }: KnownRegion): string | undefined {
     const own = this.#own;
     if (own === undefined) return 'this region is applying a cluster change';
-    if (record === undefined) return 'not reached yet';
-    if (!this.#isKnownTo(record)) return `${region.name} does not know this region`;
+    if (record === undefined) return "the remote region's cluster record has not been fetched yet";
+    if (!this.#isKnownTo(record)) return `region ${region.name} does not list this region as a peer`;
     const isSame = record.owners.length === own.owners.length && sharedTerms(record) === sharedTerms(own);
-    return isSame ? undefined : 'its settings differ';
+    return isSame ? undefined : "the two regions' settings differ";
   }
 
-  /** Starts or stops exchanging records with a region, according to the current cluster records. */
+  /** Starts or stops replication with a region, depending on both regions' current cluster records. */
   #listen(known: KnownRegion): void {
     known.heard?.calls.stop();
     delete known.heard;
@@ -535,12 +537,12 @@ export class RegionPeers {
   }
 }
 
-/** The nodes of a region, as other regions list them. */
+/** The current and removed members of a region, in the form in which other regions' cluster records list them. */
 export function nodesOf({ members, removed = [] }: ClusterRecord): readonly RegionNode[] {
   return [...members, ...removed].map(({ id, address }) => ({ id, address }));
 }
 
-/** The id of another region, if it has one and this region's compatibility level allows the field. */
+/** Returns `{ id }` for another region, or `{}` if it has no id or this region's compatibility level does not support ids. */
 export function idOfRegion(
   { level }: ClusterRecord,
   { id }: Pick<OtherRegion, 'id'>,

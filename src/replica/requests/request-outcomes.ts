@@ -21,18 +21,21 @@ export interface RequestOptions {
   /** With `strict`, only replicas count toward the quorum. With `sloppy`, nodes that store a hint count too. */
   readonly quorumMode?: NodeConfig['quorumMode'];
   readonly timeoutMs?: number | undefined;
-  /** The newest version of this key that the client has seen. The write gets a later timestamp. */
+  /** The id of the newest version of this key that the client has seen. The write gets a later timestamp than that version. */
   readonly context?: Dot | undefined;
   /**
-   * For imported data: the version id of the original write, in this or another cluster. The new write gets a timestamp some seconds in the
-   * past, and loses to all later writes (core/record/former-dot.ts). `context` is then the version that the write replaces.
+   * For imported data: the version id of the original write, in this or another cluster. The new write is backdated by a few seconds, so it
+   * loses to all later writes (core/record/former-dot.ts). If this is set, `context` is the version that the write replaces.
    */
   readonly writtenAs?: Dot | undefined;
   /** Called with the dot (version id) of a write before its value is encoded, so the callback may still modify the value. */
   readonly onStamped?: (dot: Dot) => void;
-  /** The waiting client. If it disconnects while its request is queued, the request is dropped. */
+  /** The client that is waiting for the result. If it disconnects while its request is queued, the request is dropped. */
   readonly client?: WaitingClient | undefined;
-  /** If set, reads the record that is stored under this exact key, even if the key has joined a key group and its value is stored there. */
+  /**
+   * If set, reads the record stored under this exact key, even if the key's value has moved into a key group (a record that stores several
+   * keys).
+   */
   readonly ofRecord?: true;
 }
 
@@ -84,14 +87,14 @@ export type ReadOutcome =
       readonly version: Version;
       /** The stored record that contains the version, if available. Absent for a key in a key group. */
       readonly record?: StoredRecord;
-      /** The page trees of a large collection in a key group; see `NodeApi.pagesOf`. */
+      /** The B+tree pages of the value, if it is a large collection in a key group; see `NodeApi.pagesOf`. */
       readonly pages?: TreePages | undefined;
       /** The number of replies on which this outcome is based. */
       readonly answered: number;
       readonly required: number;
     }
   | {
-      /** The newest version on R replicas is a tombstone or has expired, or they have no version of the key. */
+      /** The R replicas that replied have no version of the key, or their newest version is a tombstone or has expired. */
       readonly kind: 'missing';
       /** The digest of the tombstone or expired version, if there is one. */
       readonly digest: VersionDigest | undefined;
@@ -118,8 +121,8 @@ export interface KeyEntry {
   /** The version digest of the record that contains the key. All keys of a key group share one version. */
   readonly digest: VersionDigest;
   /**
-   * For a key in a key group: the group's token, at which a scan lists the key. Absent for other keys, which are listed at their own
-   * tokens.
+   * For a key in a key group: the group's token (key hash), which determines the key's position in a scan. Absent for other keys, which are
+   * ordered by their own tokens.
    */
   readonly place?: Token;
   /** The number of keys in the key group, including expired keys. Present only if the entry stands for a whole group. */
@@ -128,7 +131,7 @@ export interface KeyEntry {
 
 /** The position at which a page of a scan begins. */
 export interface ScanPlace extends Token {
-  /** If the page starts inside the key group at this token: the key after which it starts. */
+  /** If the page starts in the middle of the key group at this token, it starts after this key. */
   readonly behind?: Uint8Array;
 }
 
@@ -141,8 +144,8 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
    */
   readonly prefix?: Uint8Array | undefined;
   /**
-   * Instead of `prefix`: only keys that have an expiry, and were written at or after this timestamp, are wanted. The page may have others
-   * too, and a listed expiry may have been removed since.
+   * An alternative to `prefix`: restricts the scan to keys that have an expiry and were written at or after this timestamp. The page may
+   * still contain other keys, and a listed expiry may already have been removed.
    */
   readonly expiringFromMs?: number | undefined;
   /** Restricts the scan to matching stored records, as `prefix` does for keys. The key group layer derives this filter from `prefix`. */

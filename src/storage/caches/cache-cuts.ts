@@ -1,10 +1,10 @@
 /**
- * The eviction cutoff of each cache that a store knows. Versions with timestamps up to the cutoff are evicted
- * (docs/decisions/0044-a-cache-forgets-by-one-time.md).
+ * The eviction cutoff ("cut") of each cache that a store knows. A cache is a key prefix whose keys may be evicted. A version is evicted if
+ * its timestamp is at or before the cutoff (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
- * A cutoff never decreases, and is kept even after its cache is removed from the settings, since old disks of other nodes may still hold
- * earlier versions. A key gets the latest cutoff among all of its prefixes. A prefix marked `isApart` ignores the cutoffs of shorter
- * prefixes.
+ * A cutoff never decreases. It is kept even after its cache is removed from the settings, since another node may return with an old disk
+ * that still holds evicted versions. If several prefixes match a key, the latest of their cutoffs applies. The exception is a prefix marked
+ * `isApart`, which ignores the cutoffs of shorter prefixes.
  */
 
 import type { CacheCut } from '../../core/caches/cache-limits.ts';
@@ -15,23 +15,23 @@ import { isOfStore } from '../../core/transactions/ledger.ts';
 
 interface KnownCache extends CacheCut {
   readonly bytes: Uint8Array;
-  /** The name of the prefix in the index. */
+  /** The label that identifies the prefix in the index: the prefix's hash, as text. */
   readonly name: string;
 }
 
-/** The fields of a version that matter here. */
+/** The fields of a version that determine whether it is evicted. */
 interface TimestampedVersion extends KeyBytes {
   readonly wallMs: number;
 }
 
 const encoder = new TextEncoder();
-/** Earlier than all timestamps. */
+/** A cutoff that is earlier than all timestamps, and so evicts nothing. */
 const never = -1;
 
 export class CacheCuts {
-  /** In order of length, the longest prefix first. */
+  /** The known prefixes, longest first. */
   #known: readonly KnownCache[] = [];
-  /** Cutoffs by the names of caches. */
+  /** The effective cutoff of each prefix, keyed by `KnownCache.name`. */
   #cutsMs: ReadonlyMap<string, number> = new Map();
   #latestMs = never;
 
@@ -44,7 +44,7 @@ export class CacheCuts {
     return this.#latestMs;
   }
 
-  /** The names of all prefixes in the index. */
+  /** The names (index labels) of all known prefixes. */
   get names(): readonly string[] {
     return this.#known.map(({ name }) => name);
   }
@@ -54,20 +54,20 @@ export class CacheCuts {
     return this.#known.flatMap(({ name, bytes }) => (names.includes(name) ? [bytes] : []));
   }
 
-  /** The name of the longest known prefix of a key; empty if there is none. */
+  /** The name of the longest known prefix that matches a key; empty if none matches. */
   nameOf(key: KeyBytes): string {
-    // Internal keys, such as the libraries of Redis clients, are never evicted.
+    // Internal keys, such as the key that stores Redis function libraries, are never evicted.
     for (const { bytes, name } of this.#known) if (beginsWith(key, bytes)) return isOfStore(key) ? '' : name;
     return '';
   }
 
-  /** The names of all prefixes that belong to a cache; none for an unknown cache. */
+  /** The names of a cache's prefix and of the prefixes nested in it, except those marked `isApart`. Empty for an unknown cache. */
   namesIn(prefix: string): readonly string[] {
     const parts = this.#known.filter((each) => each.prefix.startsWith(prefix) && each.isApart !== true);
     return parts.some((each) => each.prefix === prefix) ? parts.map(({ name }) => name) : [];
   }
 
-  /** The cutoff for keys with this cache name; negative if there is none. */
+  /** The cutoff for the prefix with this name; negative if there is none. */
   cutOf(name: string): number {
     return this.#cutsMs.get(name) ?? never;
   }
@@ -78,22 +78,22 @@ export class CacheCuts {
   }
 
   /**
-   * Whether a version is evicted. This applies to write intents too: an intent that stayed would outlive the versions that replaced it, and
-   * bring back the value from before its transaction.
+   * Whether a version is evicted. Write intents (a transaction's provisional writes) are evicted too. Otherwise an intent could outlive the
+   * versions that replaced it, and resurrect the value from before its transaction.
    */
   isGone(version: TimestampedVersion): boolean {
     const { wallMs } = version;
     return wallMs <= this.#latestMs && wallMs <= this.cutOf(this.nameOf(version));
   }
 
-  /** Throws `STALE_VERSION` for an evicted version, so that it can't come back. */
+  /** Throws `STALE_VERSION` for an evicted version, so that it cannot be stored again. */
   check(version: TimestampedVersion): void {
     if (!this.isGone(version)) return;
-    const message = `this version counts as evicted: its timestamp ${version.wallMs} is at or before its cache's eviction cutoff`;
+    const message = `the version has been evicted: its timestamp ${version.wallMs} is at or before its cache's eviction cutoff`;
     throw new StoreError('STALE_VERSION', message);
   }
 
-  /** Keeps only the cutoffs that would change something. */
+  /** Filters `cuts` down to those that add a prefix, raise its cutoff, or newly mark it as `isApart`. */
   higher(cuts: readonly CacheCut[]): readonly CacheCut[] {
     return cuts.filter(({ prefix, cutMs, isApart = false }) => {
       const known = this.#known.find((each) => each.prefix === prefix);

@@ -4,18 +4,18 @@
  *   const caches = new StoreCaches({ disk, clock, observer });
  *   const store = await caches.open(openLogStore({ …, caches }));
  *
- * An eviction cutoff is written to the disk before it takes effect. From then on, earlier versions are neither returned nor
- * accepted. The next measurement of cache sizes removes their index slots. All replicas measure at the same time, so they stay in
- * sync. Eviction needs no log entry, since versions that a replay brings back are still below the cutoff. One small file has the
- * cutoffs and the settings:
+ * Each cache has an eviction cutoff, a timestamp that is persisted before it takes effect. From then on, versions up to the cutoff are
+ * neither returned nor accepted. Their index slots are removed when cache sizes are next measured. All replicas measure at the same time,
+ * so they stay in sync. Eviction needs no log entry, since any version that a log replay restores is still below the cutoff. One small file
+ * stores the cutoffs and the settings:
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{"cuts":[{"prefix":"cache:","cutMs":1797764919169}],
  *    "settings":{"caches":[{"prefix":"cache:","bytes":2000000000}],"setAtMs":1797764900000}}}
  *
- * An index slot has no field for the cache of its key. Instead, its actor ordinal stands for a pair of writer and cache (`ActorTable`).
- * When a cache is added, the existing keys with a matching first segment are read once, to label their slots in this way. Once all keys of
- * a prefix are labelled, an entry with that prefix and an empty actor is added to the actor table, so that checkpoints record that the
- * labelling is complete.
+ * An index slot has no field for the cache of its key. Instead, the slot is labelled through its actor (writer) ordinal, which refers to a
+ * (writer, cache) pair in `ActorTable`. When a cache is added, the existing keys with the same top-level prefix are read once to label
+ * their slots. Once all keys of a cache are labelled, a marker entry with an empty writer is added to the table, so that checkpoints record
+ * that labelling is complete.
  */
 
 import { AgeBytes, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -39,19 +39,19 @@ import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
 import { CacheCuts } from './cache-cuts.ts';
 
-/** The bytes of caches in some partitions. */
+/** The measured sizes of the caches, within a set of partitions. */
 export interface CacheMeasure {
-  /** Start of the measurement in wall milliseconds, and its duration. */
+  /** The wall-clock time at which the measurement started, and its duration. */
   readonly atMs: number;
   readonly tookMs: number;
-  /** The bytes of each cache by age; undefined while the keys of a cache are still being labelled. */
+  /** For each cache, a histogram of its bytes by age; undefined while that cache's keys are still being labelled. */
   readonly ages: readonly (readonly AgePiece[] | undefined)[];
-  /** Keys and bytes evicted from these partitions since the start. */
+  /** The number of keys and bytes evicted from the measured partitions since start-up. */
   readonly goneKeys: number;
   readonly goneBytes: number;
 }
 
-/** Is notified of keys that this node evicts from a cache. The other replicas evict them too. */
+/** A listener for the keys that this node evicts from a cache. The other replicas evict the same keys. */
 export interface GoneKeysListener {
   readonly isWanted: boolean;
   onGone(key: Uint8Array): void;
@@ -61,7 +61,7 @@ export interface GoneKeysListener {
 export interface RecoveredIndex {
   readonly index: LogIndex;
   readonly entries: Pick<EntryReader, 'keySync'>;
-  /** Whether recovery read the whole log, and so every key. */
+  /** Whether recovery replayed the whole log, and so has read every key. */
   readonly isReplayed: boolean;
 }
 
@@ -81,15 +81,15 @@ export const cacheFile: SealedFile = {
   bytesMax: storageLimits.nodeStateBytesMax,
 };
 
-/** Size of the sample, which estimates the bytes of a cache within a few percent. */
+/** The number of keys to sample. It is enough to estimate a cache's size to within a few percent. */
 const sampledKeys = 1_000;
 
-/** Bytes of a record beside its key, value, actor and content type. */
+/** The size of a record excluding its key, value, writer id and content type. */
 const recordOverheadBytes = 12 + 28;
 
 export class StoreCaches {
   readonly cuts = new CacheCuts();
-  /** Is notified of evicted keys, by one replica for each partition; undefined while no client listens. */
+  /** The listener for evicted keys; undefined while no client is listening. Only one replica of each partition reports an eviction. */
   listener: GoneKeysListener | undefined;
   readonly #disk: Disk;
   readonly #clock: Clock;
@@ -103,9 +103,9 @@ export class StoreCaches {
   #changing: Promise<unknown> = Promise.resolve();
   #measuring: Promise<unknown> = Promise.resolve();
   #naming: Promise<void> | undefined;
-  /** Names of the prefixes whose keys are all labelled in the index. */
+  /** The names of the prefixes whose keys have all been labelled in the index. */
   #whole: ReadonlySet<string> = new Set();
-  /** Keys that were unreadable when they were to be labelled. */
+  /** The tokens (hashes) of keys that could not be labelled because they were unreadable. */
   #unnamed: Token[] = [];
   #last: { readonly of: string; readonly measure: CacheMeasure } | undefined;
   #goneKeys = 0;
@@ -118,7 +118,7 @@ export class StoreCaches {
     this.#walk = new SlotWalk(options.clock);
   }
 
-  /** Reads the cutoffs, before any entry of the log. Returns the reason if the file is invalid. */
+  /** Loads the cutoffs and settings. Call it before replaying the log. Returns an error message if the file is invalid. */
   async load(): Promise<string | undefined> {
     try {
       const text = await readSealed(this.#disk, cacheFile);
@@ -139,7 +139,7 @@ export class StoreCaches {
     for (const name of this.#whole) actors.intern('', name);
   }
 
-  /** Attaches to an opened store, and first evicts the versions that a replay has brought back. */
+  /** Attaches to the store once it is open. Before resolving, evicts any versions below a cutoff that the log replay restored. */
   async open<Opened extends ServedStore>(opening: Promise<Opened>): Promise<Opened> {
     const store = await opening;
     this.#store = store;
@@ -147,7 +147,7 @@ export class StoreCaches {
     return store;
   }
 
-  /** Stops the work in flight, before the store closes or the node restarts. */
+  /** Stops the work in flight. Called before the store closes or the node restarts. */
   async rest(): Promise<void> {
     this.#stop.abort();
     await Promise.all([this.#changing, this.#naming, this.#measuring]);
@@ -158,7 +158,7 @@ export class StoreCaches {
     return this.#settings;
   }
 
-  /** Adopts newer settings, and ignores older settings. Durable when it resolves. */
+  /** Applies `settings` if they are newer than the current settings. They are durable when the call resolves. */
   async follow(settings: CacheSettings): Promise<void> {
     await this.#serially(async () => {
       if (compareSettings(settings, this.#settings) <= 0) return;
@@ -167,15 +167,15 @@ export class StoreCaches {
     });
   }
 
-  /** The cutoff for the cache of a key; undefined if the key is in no cache. */
+  /** The eviction cutoff of the cache that contains a key; undefined if the key is not in a cache. */
   cutFor(key: KeyBytes): number | undefined {
     const name = this.cuts.nameOf(key);
     return name === '' ? undefined : Math.max(0, this.cuts.cutOf(name));
   }
 
   /**
-   * Raises cutoffs; a lower cutoff is ignored. They are durable when it resolves, and earlier versions are then neither returned
-   * nor accepted. Any cutoff for a new prefix also starts the labelling of its keys.
+   * Raises cutoffs, ignoring any that are lower than the current value. When the call resolves, the cutoffs are durable, and evicted
+   * versions are neither returned nor accepted. A cutoff for a new prefix, even a cutoff of 0, also starts labelling that prefix's keys.
    */
   async raise(raised: readonly CacheCut[]): Promise<void> {
     if (this.cuts.higher(raised).length === 0) return;
@@ -190,7 +190,7 @@ export class StoreCaches {
     if (raised.some(({ cutMs }) => cutMs > 0)) await naming;
   }
 
-  /** Changes the file after all earlier changes. */
+  /** Runs an update of the file after all previously queued updates have finished. */
   #serially(change: () => Promise<void>): Promise<void> {
     const result = this.#changing.then(() => (this.#stop.signal.aborted ? undefined : change()));
     this.#changing = result.catch(() => undefined);
@@ -205,7 +205,7 @@ export class StoreCaches {
   #nameKeys(): Promise<void> {
     this.#naming ??= this.#nameMissing()
       .catch((error: unknown) => {
-        const message = `the keys that belong to caches could not be identified yet: ${errorMessageOf(error)}`;
+        const message = `failed to scan for the existing keys of a new cache, will retry: ${errorMessageOf(error)}`;
         this.#observer.log('warn', 'caches.not-known', message);
       })
       .finally(() => (this.#naming = undefined));
@@ -222,15 +222,15 @@ export class StoreCaches {
   async #name(missing: readonly string[]): Promise<void> {
     const { index } = this.#open;
     const { actors } = index;
-    // Keys that arrive from now on are labelled on arrival.
+    // New keys are labelled as they are written. Wait for the writes in flight, so that the walk below finds all other keys.
     await this.#store?.sync();
     await this.#visitUnder(this.cuts.prefixesOf(missing), (table, slot) => {
       if (!this.#nameSlot(table, slot)) this.#unnamed.push(table.tokenAt(slot));
     });
-    // A checkpoint that began earlier may lack some labels.
+    // Take a new checkpoint before marking the labelling complete, since a checkpoint that started earlier may lack some labels.
     if (index.own.keys > 0) await this.#store?.checkpoint();
     if (this.#stop.signal.aborted) return;
-    // While a key is unreadable, the next start has to look again.
+    // If any key was unreadable, omit the completion marker, so that labelling is repeated at the next start-up.
     if (this.#unnamed.length === 0) for (const name of missing) actors.intern('', name);
     this.#whole = new Set([...this.#whole, ...missing]);
   }
@@ -246,7 +246,7 @@ export class StoreCaches {
     return true;
   }
 
-  /** Retries the keys that were unreadable, since a read error may be transient. Without its label, a key would never be evicted here. */
+  /** Retries labelling the unreadable keys, since a read error may be transient. This node would never evict an unlabelled key. */
   #nameReadableAgain(): void {
     this.#unnamed = this.#unnamed.filter((token) => {
       const table = this.#open.index.own.table(token);
@@ -259,8 +259,8 @@ export class StoreCaches {
   }
 
   /**
-   * Removes the slots of evicted versions, and measures the remaining size of the caches in some partitions. Ages are relative to a
-   * time that all members share, since the clock of this node may be wrong.
+   * Removes the slots of evicted versions, and measures the remaining size of the caches within `partitions`. Ages are relative to `atMs`,
+   * a time that all members share, since this node's clock may be wrong.
    */
   measure(
     prefixes: readonly string[],
@@ -314,7 +314,7 @@ export class StoreCaches {
     return measure;
   }
 
-  /** Estimates the bytes of all keys with a prefix from a sample. The prefix need not be a cache yet. */
+  /** Estimates the total size of the keys with a prefix by sampling. The prefix need not be a cache yet. */
   async estimate(prefix: string): Promise<number> {
     const { index } = this.#open;
     const beginning = new TextEncoder().encode(prefix);
@@ -345,7 +345,7 @@ export class StoreCaches {
   async #forgetGone(counted: ReadonlySet<number>): Promise<void> {
     const { index } = this.#open;
     if (index.cuts.latestMs < 0) return;
-    /** Evicted large values, with their timestamps. */
+    /** The timestamps of evicted versions that may be large values, by token. The pages of those values are removed below. */
     const trees = new Map<string, number>();
     await this.#visitAll((table, slot, partition) => {
       if (!index.isGoneAt(table, slot)) return false;
@@ -362,7 +362,10 @@ export class StoreCaches {
     }
   }
 
-  /** Visits each key with a value in some partitions, with its cache, timestamp and length; a large value comes in parts. */
+  /**
+   * Calls `visit` with the cache, timestamp and size of each cached value in `partitions`. The pages of a large value are reported in
+   * additional calls.
+   */
   async #visitCached(
     partitions: ReadonlySet<number>,
     visit: (cache: string, wallMs: number, bytes: number) => void,
@@ -409,14 +412,14 @@ export class StoreCaches {
     }
   }
 
-  /** Visits the index slots whose keys may have one of these prefixes, judging by their first segment. */
+  /** Visits the index slots whose keys may have one of these prefixes. The index knows only each key's top-level prefix. */
   async #visitUnder(
     prefixes: readonly Uint8Array[],
     visit: (table: PartitionIndex, slot: number) => void,
   ): Promise<void> {
     const { own, branches } = this.#open.index;
     const filter = { branches: branches.selectedBy({ prefixes, hasTags: false }) };
-    // During the walk, a slot whose first segment is unknown may get an ordinal that the filter lacks.
+    // A slot whose top-level prefix is unknown may be assigned an ordinal during the walk. Select all ordinals, so that it is not missed.
     if (branches.unknownSlots > 0) filter.branches.fill(1);
     for (const token of prefixes.map((prefix) => tokenOf(prefix))) {
       const table = own.table(token);
@@ -435,12 +438,13 @@ export class StoreCaches {
   }
 
   get #open(): RecoveredIndex {
-    if (this.#recovered === undefined) throw new TypeError('the store of these caches was not opened');
+    if (this.#recovered === undefined)
+      throw new TypeError('the store must be opened before its caches are used');
     return this.#recovered;
   }
 }
 
-/** Estimates the bytes of matching keys from a sample. The first keys are a random sample, since they come in hash order. */
+/** Estimates the total size of the matching keys by sampling. Keys are added in hash order, so the first keys form a random sample. */
 class Sample {
   readonly #size: number;
   #seen = 0;

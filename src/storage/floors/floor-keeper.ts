@@ -1,17 +1,20 @@
 /**
- * Raises the tombstone floors in an order that survives crashes:
+ * Raises the tombstone floors of partitions, and purges the versions below them.
  *
- * 1. The floors are written to the disk, so that after a crash they still refuse every forgotten version.
- * 2. Merges are checked against them.
- * 3. Earlier writes become durable. Otherwise a power cut could remove a forgotten tombstone from the log, and leave the
- *    value that it had superseded.
- * 4. Collectable versions are forgotten.
+ * A partition's tombstone floor is its GC watermark: all replicas were in sync up to that timestamp. A version is collectable if it is a
+ * tombstone below the floor, or a value that had expired by then. To purge ("forget") a version is to remove it from the index.
  *
- * One raise runs at a time. After a crash the next start finishes the work, and forgets collectable versions before it serves any
- * request. After a checkpoint of format 2, versions whose expiry must be read from the log follow in the background.
+ * The order of these steps makes a raise crash-safe:
  *
- * The tombstone floor of a partition is its GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
- * To "forget" a version is to remove it from the index.
+ * 1. The new floors are persisted, so that purged versions are still refused after a crash.
+ * 2. Incoming versions are checked against the new floors from then on.
+ * 3. Earlier writes are made durable. Otherwise a power cut could lose a purged tombstone from the log, and resurrect the value that it had
+ *    deleted.
+ * 4. Collectable versions are purged.
+ *
+ * One raise runs at a time. After a crash, the node purges collectable versions at start-up, before it serves any request. Checkpoint
+ * format 2 lacks expiry times, so versions loaded from such a checkpoint are purged in the background if their expiry must be read from the
+ * log.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -39,7 +42,7 @@ export class FloorKeeper {
   readonly #options: FloorKeeperOptions;
   readonly #sweep: FloorSweep;
   readonly #stop = new AbortController();
-  /** The latest sweep or raise; never rejects. */
+  /** The most recently queued sweep or raise. This `Promise` never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: FloorKeeperOptions) {
@@ -47,17 +50,20 @@ export class FloorKeeper {
     this.#sweep = new FloorSweep(options);
   }
 
-  /** Keys forgotten since the start. */
+  /** The number of keys purged since start-up. */
   get collectedKeys(): number {
     return this.#sweep.collectedKeys;
   }
 
-  /** Number of expired keys among the forgotten ones. */
+  /** How many of the purged keys were expired values rather than tombstones. */
   get expiredKeys(): number {
     return this.#sweep.expiredKeys;
   }
 
-  /** Forgets versions that a replay has brought back. Versions that need a read from the log follow in the background. */
+  /**
+   * Purges the collectable versions that the log replay restored. Versions whose expiry must be read from the log are purged in the
+   * background.
+   */
   async start(): Promise<void> {
     const { own, branches } = this.#options.index;
     await this.#sweep.sweepKnown();
@@ -118,10 +124,10 @@ interface SweepOptions {
 }
 
 /**
- * Forgets the collectable versions: tombstones below the floor, and values that had expired by the time of the floor.
+ * Purges the collectable versions: tombstones below the floor, and values whose expiry time the floor has passed.
  *
- * Forgetting a version removes its slot. Its entry stays in the log until compaction has removed all versions
- * that it superseded. A sweep visits only the blocks of the index that have collectable versions (index/block-times.ts).
+ * Purging a version removes its index slot. Its log entry stays until compaction has removed all older versions of the key. A sweep visits
+ * only the blocks of the index that may contain collectable versions (index/block-times.ts).
  */
 class FloorSweep {
   readonly #index: LogIndex;
@@ -140,23 +146,23 @@ class FloorSweep {
     this.#walk = new SlotWalk(options.clock);
   }
 
-  /** Keys forgotten since the start. */
+  /** The number of keys purged since start-up. */
   get collectedKeys(): number {
     return this.#collectedKeys;
   }
 
-  /** Number of expired keys among the forgotten ones. */
+  /** How many of the purged keys were expired values rather than tombstones. */
   get expiredKeys(): number {
     return this.#expiredKeys;
   }
 
-  /** Forgets the versions that need no read from the disk: for a start, before the first request. */
+  /** Purges the versions that the index alone shows to be collectable, without disk reads. Runs at start-up, before the first request. */
   async sweepKnown(): Promise<SweepResult> {
     const signal = new AbortController().signal;
     return await this.#sweep(this.#index.own.tables.keys(), { readsExpiries: false, signal });
   }
 
-  /** Forgets all collectable versions of these partitions; the signal stops it early. */
+  /** Purges all collectable versions of these partitions. Stops early if `signal` is aborted. */
   async sweep(partitions: Iterable<number>, signal: AbortSignal): Promise<SweepResult> {
     return await this.#sweep(partitions, { readsExpiries: true, signal });
   }
@@ -177,8 +183,8 @@ class FloorSweep {
   }
 
   /**
-   * Removes Paxos promises at or below the floor, since versions that old are refused anyway. The promise on a write intent stays,
-   * because it reminds the replicas to resolve the transaction.
+   * Removes Paxos promises at or below the floor, since versions that old are refused anyway. A promise is kept if its key has a write
+   * intent (a transaction's provisional write), because the promise prompts the replicas to resolve that transaction.
    */
   #sweepPromises(): void {
     const { storedPromises, own } = this.#index;
@@ -190,7 +196,7 @@ class FloorSweep {
       const isIntent = held >= 0 && own.table(token).isIntentAt(held);
       const isVoid = !isIntent && table.wallMsAt(slot) <= this.#floors.floorFor(token);
       if (isVoid) this.#index.removeSlot(storedPromises, table, slot);
-      // The entries after the removed slot have moved up.
+      // Removing a slot shifts the following entries back by one, so examine the same slot again.
       slot = table.slotAfter(isVoid ? slot - 1 : slot);
     }
   }
@@ -206,7 +212,7 @@ class FloorSweep {
       const wallMs = table.wallMsAt(slot);
       if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
         this.#walk.countRead();
-        // An unreadable version is repaired first.
+        // Loads the expiry into the slot. If the record is unreadable, it is marked as corrupt, and must be repaired before it is purged.
         this.#index.expiryOf(this.#index.own, table, slot);
       }
       const version = {

@@ -1,18 +1,21 @@
 /**
- * Two time bounds for each block of 64 slots of an index table (a zone map): the latest timestamp, and the earliest tombstone floor at
- * which a version can be purged. With them, Merkle hashes up to a time and the purging of tombstones and expired values visit only the
- * blocks that have a recent or a collectable version, instead of the whole index.
+ * A zone map for an index table. For each block of 64 slots, it stores two bounds: the latest timestamp, and the lowest tombstone GC
+ * watermark ("floor") at which any version in the block can be purged.
  *
- * The bounds are conservative: a slot that leaves a block does not tighten them. A search that finds nothing in a block recomputes them.
+ * The first bound lets a Merkle hash up to a given time visit only the blocks with later versions. The second lets tombstone GC visit only
+ * the blocks with purgeable tombstones or expired values.
+ *
+ * The bounds are conservative: removing an entry from a block does not tighten them. They are recomputed when a search of the block finds
+ * nothing.
  */
 
 import { collectableFromMs, slotWords, wallMsIn } from './index-slot.ts';
 
 export const blockSlots = 64;
 
-/** The methods take the words of the table, and count positions in slots. */
+/** The bounds of one table. In all methods, `words` is the table's array, and positions are slot numbers rather than word offsets. */
 export class BlockTimes {
-  /** For each block, the latest timestamp and then the earliest time of collection. */
+  /** Two numbers per block: the latest timestamp, and the lowest floor at which a version can be purged. */
   readonly #times: Float64Array;
 
   constructor(words: Uint32Array) {
@@ -21,7 +24,7 @@ export class BlockTimes {
     for (let block = 0; block < blocks; block++) this.#recompute(words, block);
   }
 
-  /** Widens the bounds for a slot that was written. */
+  /** Widens a block's bounds to cover a slot that was just written. */
   note(words: Uint32Array, slot: number): void {
     const times = this.#times;
     const at = 2 * Math.floor(slot / blockSlots);
@@ -39,7 +42,7 @@ export class BlockTimes {
     }
   }
 
-  /** The first slots of the blocks that may have a version later than `afterMs`. */
+  /** Returns the first slot number of each block that may contain a version later than `afterMs`. */
   blocksAfter(afterMs: number): readonly number[] {
     const times = this.#times;
     const firstSlots: number[] = [];
@@ -49,7 +52,7 @@ export class BlockTimes {
     return firstSlots;
   }
 
-  /** The first slot from `from` up to `to` that may be collectable at a tombstone floor; `to` if there is none. */
+  /** The first slot in [`from`, `to`) whose version may be purgeable at the floor `floorMs`; `to` if there is none. */
   findCollectable(words: Uint32Array, from: number, to: number, floorMs: number): number {
     for (let block = Math.floor(from / blockSlots); block * blockSlots < to; block++) {
       if ((this.#times[2 * block + 1] ?? 0) > floorMs) continue;

@@ -1,15 +1,17 @@
 /**
- * A dictionary of key branches (first key segments, core/key-branch.ts), with a key count for each. It lets prefix scans skip keys without
- * reading them. The index slot of each of the node's own records has a 16-bit branch ordinal:
+ * A dictionary of branches, with a key count for each. A branch is a key's top-level prefix, such as `cart/` (core/key-branch.ts). The
+ * dictionary lets prefix scans skip keys without reading them. Each record that the node stores as a replica has a 16-bit branch ordinal in
+ * its index slot:
  *
  *   0              unknown: the slot came from a checkpoint of format 2, and its key has not been read since
  *   1              the key has no branch
- *   2              the key is a hash tag
+ *   2              the key is a bare hash tag, such as `{shop}`
  *   3 and up       a branch in the dictionary
  *   0x8000 and up  a hash of a branch for which the dictionary had no space
  *
- * The dictionary is bounded, since every key may have a branch of its own. When it is full, hashes keep listings selective, and
- * only the names are lost. Keys of one branch may have both kinds of ordinal.
+ * The dictionary is bounded, since every key may have a branch of its own. Once it is full, new branches get hashed ordinals. Prefix scans
+ * can still filter on those, but the branch names cannot be listed. Within one branch, some keys may have a dictionary ordinal and others a
+ * hashed ordinal.
  */
 
 import { equalRanges } from '../../core/bytes.ts';
@@ -37,10 +39,10 @@ class Branch {
   readonly ordinal: number;
   name = noName;
   slots = 0;
-  /** Slots that are not tombstones, and how many of them have no expiry. */
+  /** The number of slots that are not tombstones. `lastingValues` counts the subset that has no expiry. */
   values = 0;
   lastingValues = 0;
-  /** Upper bound of the expiries of the branch's values. */
+  /** An upper bound on the expiry times of the branch's values. */
   latestExpiryMs = 0;
 
   constructor(ordinal: number) {
@@ -54,8 +56,8 @@ class Branch {
 
 export class BranchTable implements SlotTally {
   /**
-   * While set, ordinals are not reused. A checkpoint sets it, because it writes the names last, and they must match the slots copied
-   * earlier.
+   * While true, ordinals are not reused. It is set during a checkpoint, which writes the branch names last, so the names must still match
+   * the slots that were written earlier.
    */
   keepsNames = false;
   readonly #byOrdinal: Branch[] = [new Branch(unknownBranch), new Branch(noBranch), new Branch(tagBranch)];
@@ -74,14 +76,14 @@ export class BranchTable implements SlotTally {
     return this.#byOrdinal.slice(firstNamed).map(({ name }) => name);
   }
 
-  /** Takes the names from a checkpoint, after its slots. False if a slot has an ordinal without a name. */
+  /** Loads the branch names from a checkpoint. Call it after loading the slots. Returns false if a slot's ordinal has no name. */
   restore(names: readonly Uint8Array[]): boolean {
     if (names.length > limits.branchesMax || this.#byOrdinal.length > firstNamed + names.length) return false;
     for (const [number, name] of names.entries()) this.#name(this.#at(firstNamed + number), name);
     return true;
   }
 
-  /** The ordinal for a key. It stays valid until the next call, or while a slot has it. */
+  /** The branch ordinal for a key. Unless it is stored in a slot, the next call may reuse it for another branch. */
   ordinalOf(key: KeyBytes): number {
     if (isTag(key)) return tagBranch;
     const length = branchLength(key);
@@ -97,7 +99,7 @@ export class BranchTable implements SlotTally {
     return branch.ordinal;
   }
 
-  /** Like `ordinalOf`, for a key whose slot has the ordinal `held`. That usually saves looking at the key. */
+  /** Like `ordinalOf`, for a key whose slot already has the ordinal `held`. Usually `held` can be returned without parsing the key. */
   nextOrdinalOf(key: KeyBytes, held: number): number {
     return held === unknownBranch || held >= firstHashed ? this.ordinalOf(key) : held;
   }
@@ -130,8 +132,8 @@ export class BranchTable implements SlotTally {
   }
 
   /**
-   * A table by ordinal: 1 if the filter may select keys with that ordinal, else 0. It is valid until the next write. It covers
-   * neither the filter's tokens nor the keys that equal its prefixes.
+   * Returns a lookup table indexed by ordinal: 1 if keys with that ordinal may match the filter, else 0. The table is valid until the next
+   * write. The caller must separately look up the filter's `tokens`, and any key that is exactly equal to one of its prefixes.
    */
   selectedBy({ prefixes, hasTags }: Pick<KeyFilter, 'prefixes' | 'hasTags'>): Uint8Array {
     const selected = new Uint8Array(2 * firstHashed);
@@ -153,7 +155,7 @@ export class BranchTable implements SlotTally {
     }
   }
 
-  /** Entries are created on demand, since the slots of a checkpoint come before its names. */
+  /** Returns the entry for an ordinal. Entries are created on demand, since a checkpoint's slots are loaded before its branch names. */
   #at(ordinal: number): Branch {
     if (ordinal >= firstHashed) return this.#hashed;
     for (;;) {
@@ -184,7 +186,7 @@ export class BranchTable implements SlotTally {
   }
 }
 
-/** FNV-1a of the first bytes of a key, truncated to a small integer. Checkpoints depend on it. */
+/** The FNV-1a hash of the first `length` bytes of a key, truncated to 30 bits. It must not change, since checkpoints depend on it. */
 function hashOf({ source, keyStart }: KeyBytes, length: number): number {
   let hash = 0x811c9dc5;
   for (let at = keyStart; at < keyStart + length; at++)

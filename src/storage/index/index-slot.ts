@@ -1,6 +1,5 @@
 /**
- * One slot of an index table: ten 32-bit words, the same in memory and in a checkpoint. An empty slot is
- * all zeros.
+ * The layout of one slot of an index table: ten 32-bit words, identical in memory and in a checkpoint. An empty slot is all zeros.
  *
  *   0 token high   1 token low   2 wall ms >>> 16   3 (wall ms & 0xffff) << 16 | counter
  *   4 checksum     5 segment ordinal << 16 | actor ordinal          6 offset
@@ -9,10 +8,11 @@
  *
  * Checkpoints of format 2 have the first eight words only. The expiry of such a slot is 0 until its record has been read.
  *
- * A write intent (core/record/write-intent.ts) is a consensus version (`agreed`) and never expires. It has the bits 30, 29 and 27
- * together, which no other version has.
+ * `agreed` marks a version written through consensus. A write intent (a transaction's provisional write, core/record/write-intent.ts) is
+ * always `agreed` and never expires. It is encoded by setting bits 30, 29 and 27 together, a combination that no other version uses.
  *
- * Positions (`at`) count words, not slots. The order and the search of slots are in `partition-index.ts`.
+ * Positions (`at`) are word offsets, not slot numbers. `partition-index.ts` describes how slots are ordered by token (key hash) and
+ * searched.
  */
 
 import { assert } from '../../core/errors.ts';
@@ -28,35 +28,35 @@ export interface SlotEntry {
   readonly counter: number;
   /** The version's CRC-32. */
   readonly checksum: number;
-  /** Ordinals below 2^16, from the tables of actors (writers) and segments. */
+  /** 16-bit ordinals into the table of actors (writers) and the table of log segments. */
   readonly actorOrdinal: number;
   readonly segmentOrdinal: number;
-  /** Start of the entry in its segment, and its length, which is below 2^27. */
+  /** The log entry's offset in its segment, and its length. The length is below 2^27. */
   readonly offset: number;
   readonly length: number;
   readonly tombstone: boolean;
   /** Whether the version has an expiry. */
   readonly expires: boolean;
-  /** In wall ms; 0 without an expiry, or while it is unknown. */
+  /** The expiry time in wall-clock milliseconds; 0 if there is no expiry, or if it has not been read from the record yet. */
   readonly expiresAtMs: number;
-  /** The `BranchTable` ordinal of the key's first segment; 0 for hints, promises and pages. */
+  /** The `BranchTable` ordinal of the key's top-level prefix, such as `cart/`; 0 for hints, Paxos promises and B+tree pages. */
   readonly branchOrdinal: number;
-  /** Whether it is a consensus version. */
+  /** Whether the version was written through consensus. */
   readonly agreed: boolean;
-  /** Whether it is a write intent, whose value depends on a transaction record. */
+  /** Whether the version is a write intent, whose value depends on the outcome of its transaction. */
   readonly isIntent: boolean;
-  /** Whether the entry was found to be corrupt. Such an entry never reads as "not found", and any merge may replace it. */
+  /** Whether the log entry was found to be corrupt. The key is then never reported as missing, and any incoming version may replace it. */
   readonly damaged: boolean;
 }
 
-/** Is notified of each slot that a table gains or loses. */
+/** A listener for each slot that is added to or removed from a table. */
 export interface SlotTally {
   add(words: Uint32Array, at: number): void;
   remove(words: Uint32Array, at: number): void;
 }
 
 export const slotWords = 10;
-/** The largest entry that a slot can describe. */
+/** The maximum length of a log entry that a slot can describe. */
 export const entryBytesMax = 2 ** 27 - 1;
 
 const occupiedFlag = 0x8000_0000;
@@ -68,8 +68,14 @@ const intentFlags = tombstoneFlag | expiresFlag | agreedFlag;
 
 /** Fills the words of the slot at `at`. */
 export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): void {
-  assert(entry.length <= entryBytesMax && entry.offset <= 0xffff_ffff, 'a location fits its words');
-  assert(entry.actorOrdinal <= 0xffff && entry.segmentOrdinal <= 0xffff, 'an ordinal fits 16 bits');
+  assert(
+    entry.length <= entryBytesMax && entry.offset <= 0xffff_ffff,
+    "expected the entry's offset and length to fit in the slot's fields",
+  );
+  assert(
+    entry.actorOrdinal <= 0xffff && entry.segmentOrdinal <= 0xffff,
+    'expected the actor and segment ordinals to fit in 16 bits',
+  );
   words[at] = entry.tokenHigh;
   words[at + 1] = entry.tokenLow;
   words[at + 2] = Math.floor(entry.wallMs / 0x1_0000);
@@ -110,7 +116,7 @@ export function branchIn(words: Uint32Array, at: number): number {
   return (words[at + 9] ?? 0) & 0xffff;
 }
 
-/** The flags in word 7 for the entry of an intact plain record. */
+/** The flags in word 7 for an ordinary record: one that is not corrupt and was not written through consensus. */
 export function slotFlags(record: { readonly tombstone: boolean; readonly expiresAtMs: number }): number {
   return occupiedFlag | (record.tombstone ? tombstoneFlag : 0) | (record.expiresAtMs === 0 ? 0 : expiresFlag);
 }
@@ -149,19 +155,19 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
   };
 }
 
-/** The home slot of a token: the 32 bits after the partition bits, scaled to the capacity. */
+/** The word offset of a token's home slot, where probing starts. It is the 32 bits after the partition bits, scaled to the capacity. */
 export function homeOf(high: number, low: number, partitionBits: number, capacity: number): number {
   // Two shifts, since a single shift by 32 would do nothing.
   const fraction = ((high << partitionBits) | ((low >>> (31 - partitionBits)) >>> 1)) >>> 0;
   return Math.floor(fraction * (capacity / 0x1_0000_0000)) * slotWords;
 }
 
-/** Hashed tokens are within a few slots of their home slot. These slots are probed linearly before a binary search starts. */
+/** The number of slots to probe linearly before switching to binary search. Evenly distributed tokens lie this close to their home slot. */
 const nearbySlots = 16;
 
 /**
- * The first slot, from a token's home slot on, that is empty or holds this token or a greater token. In a valid table `precedes` is
- * true before that slot and false from it on, so distant slots are found by binary search.
+ * The position of the first slot at or after `home` that is empty, or whose token is at least the given token. In a valid table, `precedes`
+ * is true for all slots before that position and false from there on, so a distant slot can be found by binary search.
  */
 export function lowerBound(words: Uint32Array, home: number, high: number, low: number): number {
   let from = home;
@@ -185,13 +191,13 @@ export function lowerBound(words: Uint32Array, home: number, high: number, low: 
   return from;
 }
 
-/** Whether a slot holds a lesser token. A slot past the end counts as empty. */
+/** Whether a slot holds a token smaller than (`high`, `low`). A slot past the end counts as empty. */
 function precedes(words: Uint32Array, at: number, high: number, low: number): boolean {
   const heldHigh = words[at] ?? 0;
   return (words[at + 7] ?? 0) !== 0 && (heldHigh < high || (heldHigh === high && (words[at + 1] ?? 0) < low));
 }
 
-/** Whether a slot holds an intact version that is older than the version in another slot. */
+/** Whether the version in `held` at `from` is intact, and older than the version in `other` at `at`. */
 export function isEarlierSlot(held: Uint32Array, from: number, other: Uint32Array, at: number): boolean {
   const [heldTime, time] = [held[from + 2] ?? 0, other[at + 2] ?? 0];
   const isEarlier = heldTime < time || (heldTime === time && (held[from + 3] ?? 0) < (other[at + 3] ?? 0));
@@ -204,8 +210,8 @@ export function copySlot(source: Uint32Array, from: number, target: Uint32Array,
 }
 
 /**
- * Copies the occupied slots of `source`, each to its home slot or the first free slot after it. Returns the end of the last slot,
- * and the maximum distance from a home slot. Slots past the end of `target` are left out.
+ * Copies each occupied slot of `source` to its home slot in `target`, or to the first free slot after it. Returns the end position of the
+ * last slot, and the maximum distance from a home slot, both in words. Slots that fall past the end of `target` are not copied.
  */
 export function placeSlots(
   source: Uint32Array,
@@ -238,7 +244,7 @@ export function packSlots(source: Uint32Array, count: number): Uint32Array {
   return packed;
 }
 
-/** Copies packed slots to another width. Words that they lack are zero. */
+/** Converts packed slots to another number of words per slot, for older checkpoint formats. Added words are zero. */
 export function resizeSlots(
   packed: Uint32Array,
   width: { readonly from: number; readonly to: number },
@@ -253,14 +259,14 @@ export function resizeSlots(
   return resized;
 }
 
-/** The part of a filter (core/key-branch.ts) that can be tested on a slot. */
+/** The part of a key filter (core/key-branch.ts) that can be evaluated on a slot alone. */
 export interface SlotFilter {
-  /** By branch ordinal: 1 if selected, else 0. */
+  /** A lookup table indexed by branch ordinal: 1 if the branch is selected, else 0. */
   readonly branches: Uint8Array;
   readonly expiringFromMs?: number | undefined;
 }
 
-/** The number of the first occupied slot before `to` that a filter selects, or -1. Both bounds count slots. */
+/** The first occupied slot in [`from`, `to`) that matches a filter, or -1. The bounds and the result are slot numbers. */
 export function findSelected(
   words: Uint32Array,
   { from, to }: { readonly from: number; readonly to: number },
@@ -279,8 +285,8 @@ export function findSelected(
 }
 
 /**
- * The lowest tombstone floor at which the version in a slot may be collectable (core/stability.ts); `Infinity` for an empty slot, or a
- * value without an expiry.
+ * The lowest tombstone GC watermark at which a slot's version may be purged (core/stability.ts). It is `Infinity` for an empty slot, a
+ * write intent, or a value without an expiry.
  */
 export function collectableFromMs(words: Uint32Array, at: number): number {
   const flags = words[at + 7] ?? 0;
@@ -312,8 +318,8 @@ export interface SlotRange {
 }
 
 /**
- * Adds the intact versions in the slots from `at` on to a Merkle hash (`sum`), up to the range's last token and timestamp. If the budget
- * runs out, it stops before the next new token and returns that position; otherwise it returns -1.
+ * Adds intact versions to the Merkle hash `sum`, starting at position `at`, up to the range's last token and timestamp. If the budget runs
+ * out, stops at the next token boundary and returns that position. Otherwise returns -1.
  */
 export function addSlotRange(words: Uint32Array, at: number, sum: RunningSum, range: SlotRange): number {
   const { budget, upToMs, last } = range;

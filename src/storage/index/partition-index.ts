@@ -1,16 +1,21 @@
 /**
- * The index of one partition, or of one target's hints. It maps a token to the newest version of its key: its place in the log,
- * and the fields for merges, digests and the Merkle tree.
+ * The index of one partition, or of the hints for one target node. It maps a token (key hash) to the newest version of the key. Each slot
+ * stores the version's location in the log, and the fields needed for merges, digests and the Merkle tree.
  *
- * Ordered linear probing (Amble & Knuth, "Ordered hash tables", 1974) in one typed array, outside the JavaScript heap. The *home*
- * slot of a token is its position in the partition scaled to the capacity, so homes increase with tokens. Invariants: occupied
- * slots hold ascending tokens; no entry is before its home; no empty slot is between an entry and its home. So a lookup is a short
- * probe, and a scan in token order walks the array. Nothing wraps around: a few slack slots follow the last home.
+ * The table uses ordered linear probing (Amble & Knuth, "Ordered hash tables", 1974) in one typed array, outside the JavaScript heap. The
+ * *home* slot of a token is its position in the partition scaled to the capacity, so home slots increase with tokens. Invariants:
+ *
+ * - Occupied slots hold tokens in ascending order.
+ * - No entry is before its home slot.
+ * - There is no empty slot between an entry and its home slot.
+ *
+ * So a lookup is a short probe, and a scan in token order walks the array. Probing never wraps around. Instead, a few overflow ("slack")
+ * slots follow the last home slot.
  *
  * The table also maintains the Merkle hash ("sum") of its intact versions, for comparing replicas (`core/tree/version-sum.ts`).
  *
- * Distinct keys may have equal tokens, so several slots may share a token, and the caller compares keys. Lookups become linear
- * if a client chooses such keys, but stay correct.
+ * Distinct keys may have equal tokens, so several slots may share a token, and the caller must compare keys. If a client chooses colliding
+ * keys, lookups take linear time but stay correct.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
@@ -45,52 +50,52 @@ import {
 
 export type { SlotEntry } from './index-slot.ts';
 
-/** A table grows past this load factor. In a fuller table, clusters quickly get long and inserts slow. */
+/** The load factor above which a table grows. In a fuller table, runs of occupied slots quickly get long, which slows down inserts. */
 const loadMax = 0.85;
-/** Small steps cost a few more copies, and keep the worst case at 40 / 0.85 × 1.1 = 52 bytes a key. */
+/** A small growth factor causes more copying, but limits memory to 40 / 0.85 × 1.1 = 52 bytes per key. */
 const growthFactor = 1.1;
 /**
- * If an entry is this many slots from its home, the tokens are spread unevenly: a transfer in token order has filled one end of the table,
- * or handoff has drained it. Evenly spread tokens stay within 64 slots at any load up to the maximum. An uneven table is enlarged, up to
- * eight home slots per key.
+ * The maximum distance of an entry from its home slot before the table is enlarged. Evenly distributed tokens stay within 64 slots at any
+ * allowed load factor. A larger distance means that tokens are skewed, because a transfer in token order has filled one end of the table,
+ * or handoff has drained one end. A skewed table is enlarged to at most `homesPerKeyMax` home slots per key.
  */
 const displacementMax = 64;
 const homesPerKeyMax = 8;
 const capacityMin = 4;
 
 const noWords = new Uint32Array(0);
-/** Scratch words for an entry that is copied into a table. */
+/** A scratch buffer for encoding an entry before it is copied into a table. */
 const newSlot = new Uint32Array(slotWords);
 
 /**
- * Slot numbers stay valid until the next `insert`, `removeAt` or `loadSorted`; `replace`, `relocate`
- * and `markDamaged` move nothing.
+ * One index table. Slot numbers stay valid until the next `insert`, `removeAt` or `loadSorted`. They are not affected by `replace`,
+ * `relocate` or `markDamaged`.
  */
 export class PartitionIndex {
   readonly #partitionBits: number;
   readonly #tally: SlotTally | undefined;
   readonly #phase: number;
   #words: Uint32Array = noWords;
-  /** Number of homes. The array also has the slack. */
+  /** The number of home slots, which excludes the overflow slots at the end of the array. */
   #capacity = 0;
   #count = 0;
-  /** All slots below this one are empty. This saves walking over the empty front of a drained table. */
+  /** All slots below this slot number are empty. This avoids scanning the empty front of a table that is being drained. */
   #emptyBelow = 0;
   readonly #sum = new RunningSum();
-  /** Undefined while the table has only one block. */
+  /** The time bounds of each block of slots; undefined while the table has only one block. */
   #blocks: BlockTimes | undefined;
   #damaged = 0;
 
   /**
-   * All tokens of the table share their upper `partitionBits` bits: 0 to 16. `phase`, from 0 to 1, shifts the sizes at which it
-   * grows. All partitions fill at the same rate, and growing them at the same moment would stall the event loop.
+   * All tokens in the table share their upper `partitionBits` bits (0 to 16). `phase`, from 0 to 1, staggers the sizes at which tables
+   * grow. All partitions fill at the same rate, and growing all their tables at the same moment would stall the event loop.
    */
   constructor(options: {
     readonly partitionBits: number;
     readonly phase?: number;
     readonly tally?: SlotTally | undefined;
   }) {
-    assert(options.partitionBits >= 0 && options.partitionBits <= 16, 'partition bits are 0 to 16');
+    assert(options.partitionBits >= 0 && options.partitionBits <= 16, 'partitionBits must be 0 to 16');
     this.#partitionBits = options.partitionBits;
     this.#phase = options.phase ?? 0;
     this.#tally = options.tally;
@@ -105,12 +110,12 @@ export class PartitionIndex {
     return this.#damaged;
   }
 
-  /** The sum of all versions that are not corrupt. */
+  /** The Merkle hash of all versions that are not corrupt. */
   get sum(): VersionSum {
     return this.#sum.value();
   }
 
-  /** The words of all slots, `slotWords` each. An insert or a removal may replace the array, and empty the old one. */
+  /** The backing array, with `slotWords` words per slot. An insert or a removal may replace the array and free the old one's memory. */
   get words(): Uint32Array {
     return this.#words;
   }
@@ -130,14 +135,14 @@ export class PartitionIndex {
     return this.isTokenAt(slot, token) ? slot : -1;
   }
 
-  /** Like `find`, for the token in the slot words that begin at `from`. */
+  /** Like `find`, but takes the token from the encoded slot at `slots[from]`. */
   findWords(slots: Uint32Array, from: number): number {
     const [high, low] = [slots[from] ?? 0, slots[from + 1] ?? 0];
     const at = this.#lowerBound(high, low);
     return this.#holdsToken(at, high, low) ? at / slotWords : -1;
   }
 
-  /** A word of the first slot that a search for a token reads; for `LogIndex.touch`. */
+  /** Reads one word of a token's home slot. `LogIndex.touch` uses it to prefetch the slot into the CPU cache. */
   homeWord(token: Token): number {
     return this.#word(this.#home(token.high, token.low) + 7);
   }
@@ -148,18 +153,18 @@ export class PartitionIndex {
     return this.#holdsToken(at + slotWords, this.#word(at), this.#word(at + 1)) ? slot + 1 : -1;
   }
 
-  /** Whether a slot holds this token. The number may be outside the table. */
+  /** Whether a slot holds this token. Returns false if `slot` is out of range. */
   isTokenAt(slot: number, token: Token): boolean {
     return this.#holdsToken(slot * slotWords, token.high, token.low);
   }
 
-  /** Adds an entry after any others with its token, and returns its slot. */
+  /** Inserts an entry after any existing entries with the same token, and returns its slot. */
   insert(entry: SlotEntry): number {
     writeSlot(newSlot, 0, entry);
     return this.insertWords(newSlot, 0);
   }
 
-  /** Like `insert`, for the slot words that begin at `from`. */
+  /** Like `insert`, but takes the encoded slot at `slots[from]`. */
   insertWords(slots: Uint32Array, from: number): number {
     const [high, low] = [slots[from] ?? 0, slots[from + 1] ?? 0];
     let at = this.#lowerBound(high, low);
@@ -184,17 +189,17 @@ export class PartitionIndex {
     return slot;
   }
 
-  /** Overwrites a slot with an entry of the same token. */
+  /** Overwrites a slot. The new entry must have the same token. */
   replace(slot: number, entry: SlotEntry): void {
     writeSlot(newSlot, 0, entry);
     this.replaceWords(slot, newSlot, 0);
   }
 
-  /** Like `replace`, for the slot words that begin at `from`. */
+  /** Like `replace`, but takes the encoded slot at `slots[from]`. */
   replaceWords(slot: number, slots: Uint32Array, from: number): void {
     const at = this.#occupied(slot);
     const isOfToken = this.#word(at) === slots[from] && this.#word(at + 1) === slots[from + 1];
-    assert(isOfToken, 'an entry replaces one of its token');
+    assert(isOfToken, 'expected the new entry to have the same token as the entry that it replaces');
     this.#tally?.add(slots, from);
     this.#tally?.remove(this.#words, at);
     this.#takeFromSum(at);
@@ -210,13 +215,13 @@ export class PartitionIndex {
     this.#words[at + 6] = location.offset;
   }
 
-  /** Changes only the ordinal of an entry's actor, which also identifies its cache. */
+  /** Changes only an entry's actor (writer) ordinal, which also identifies the cache that the key belongs to. */
   setActor(slot: number, actorOrdinal: number): void {
     const at = this.#occupied(slot);
     this.#words[at + 5] = (this.#word(at + 5) & 0xffff_0000) | actorOrdinal;
   }
 
-  /** Marks an entry as corrupt and takes it out of the sum. */
+  /** Marks an entry as corrupt and subtracts it from the Merkle hash. */
   markDamaged(slot: number): void {
     const at = this.#occupied(slot);
     this.#takeFromSum(at);
@@ -224,12 +229,12 @@ export class PartitionIndex {
     this.#damaged++;
   }
 
-  /** Removes an entry. The array's memory is freed only with the last entry. */
+  /** Removes an entry. The array is freed only when the last entry is removed. */
   removeAt(slot: number): void {
     const at = this.#occupied(slot);
     this.#takeFromSum(at);
     this.#tally?.remove(this.#words, at);
-    // The following entries move up by one slot, until an entry that is in its home slot.
+    // Shift the following entries back by one slot. Stop at an empty slot, or at an entry that is already in its home slot.
     let end = at + slotWords;
     while (this.#word(end + 7) !== 0 && this.#home(this.#word(end), this.#word(end + 1)) < end) {
       end += slotWords;
@@ -253,14 +258,14 @@ export class PartitionIndex {
     return this.#occupiedFrom((slot + 1) * slotWords);
   }
 
-  /** The first slot with this token or a greater one, or -1. Scans resume here. */
+  /** The first slot whose token is at least `token`, or -1. Scans use it to resume. */
   seek(token: Token): number {
     return this.#occupiedFrom(this.#lowerBound(token.high, token.low));
   }
 
   /**
-   * Replaces the whole content by `count` slots, packed as by `dump`; `words` is only read. Throws
-   * `LOG_CORRUPT`, and changes nothing, if they are not occupied slots in token order.
+   * Replaces the table's contents with `count` packed slots, in the format of `dump`. Does not modify `words`. If the slots are not all
+   * occupied and in token order, throws `LOG_CORRUPT` and leaves the table unchanged.
    */
   loadSorted(words: Uint32Array, count: number): void {
     const packed = words.subarray(0, count * slotWords);
@@ -276,7 +281,7 @@ export class PartitionIndex {
     this.recountSum();
   }
 
-  /** Recomputes the sum from all slots; returns whether the old sum was correct. */
+  /** Recomputes the Merkle hash from all slots. Returns whether the previous hash was correct. */
   recountSum(): boolean {
     const before = this.#sum.value();
     this.#sum.clear();
@@ -288,8 +293,9 @@ export class PartitionIndex {
   }
 
   /**
-   * The sum of the intact versions with timestamps up to `upToMs`: the table's sum minus the later versions. Only blocks that may have
-   * such versions are visited, and `seen` counts their slots. Undefined if those would be more than `slotsMax`.
+   * The Merkle hash of the intact versions with timestamps up to `upToMs`. It is computed by subtracting the later versions from the
+   * table's hash, so only blocks that may contain later versions are visited. `seen` is the number of slots visited. Returns undefined if
+   * that number would exceed `slotsMax`.
    */
   sumUpTo(upToMs: number, slotsMax: number): { readonly sum: VersionSum; readonly seen: number } | undefined {
     const words = this.#words;
@@ -307,12 +313,12 @@ export class PartitionIndex {
     return { sum: subtractSums(this.#sum, later), seen };
   }
 
-  /** Skips slots that are not collectable at a tombstone floor. Returns the first slot that may be, or `to`. */
+  /** The first slot in [`from`, `to`) that may be purgeable at the tombstone GC watermark `floorMs`; `to` if there is none. */
   skipLiving(from: number, to: number, floorMs: number): number {
     return this.#blocks?.findCollectable(this.#words, from, to, floorMs) ?? from;
   }
 
-  /** Like `addSlotRange`, with slot numbers instead of positions. */
+  /** Like `addSlotRange`, but with slot numbers instead of word offsets. */
   addRangeTo(sum: RunningSum, slot: number, range: SlotRange): number {
     const at = addSlotRange(this.#words, slot * slotWords, sum, range);
     return at < 0 ? -1 : at / slotWords;
@@ -364,7 +370,7 @@ export class PartitionIndex {
     return isTombstoneSlot(this.#word(slot * slotWords + 7));
   }
 
-  /** Whether the version expires at some time, not whether it has. */
+  /** Whether the version has an expiry time, regardless of whether that time has passed. */
   expiresAt(slot: number): boolean {
     const flags = this.#word(slot * slotWords + 7);
     return (flags & expiresFlag) !== 0 && !isIntentSlot(flags);
@@ -384,12 +390,12 @@ export class PartitionIndex {
     return branchIn(this.#words, slot * slotWords);
   }
 
-  /** Whether it is a consensus version. */
+  /** Whether the version was written through consensus. */
   isAgreedAt(slot: number): boolean {
     return (this.#word(slot * slotWords + 7) & agreedFlag) !== 0;
   }
 
-  /** Whether it is a write intent, whose value depends on a transaction record. */
+  /** Whether the version is a write intent: a provisional write whose value depends on the outcome of its transaction. */
   isIntentAt(slot: number): boolean {
     return isIntentSlot(this.#word(slot * slotWords + 7));
   }
@@ -415,7 +421,7 @@ export class PartitionIndex {
 
   #occupied(slot: number): number {
     const at = slot * slotWords;
-    if (this.#word(at + 7) === 0) assert(false, `slot ${slot} is empty`);
+    if (this.#word(at + 7) === 0) assert(false, `expected slot ${slot} to be occupied`);
     return at;
   }
 
@@ -438,7 +444,7 @@ export class PartitionIndex {
     return lowerBound(this.#words, this.#home(high, low), high, low);
   }
 
-  /** The next capacity in this table's series. */
+  /** The smallest capacity in this table's geometric growth sequence that exceeds `homes`. */
   #capacityAbove(homes: number): number {
     let capacity = capacityMin * (1 + this.#phase * (growthFactor - 1));
     while (capacity <= homes) capacity *= growthFactor;
@@ -449,9 +455,7 @@ export class PartitionIndex {
     return this.#capacity * 2 <= this.#count * homesPerKeyMax;
   }
 
-  /**
-   * Moves all occupied slots of `source` to a new array with `capacity` homes, or more if tokens are uneven.
-   */
+  /** Moves all occupied slots of `source` to a new array with `capacity` home slots, or more if the tokens are skewed. */
   #rebuild(capacity: number, source: Uint32Array): void {
     this.#capacity = capacity;
     let placed = this.#place(source);
@@ -459,7 +463,7 @@ export class PartitionIndex {
       this.#capacity *= 2;
       placed = this.#place(source);
     }
-    // Frees the old array now. The garbage collector would keep the old arrays of many tables at once.
+    // Free the old array immediately. Otherwise the old arrays of many tables would pile up until the next garbage collection.
     giveBack(this.#words);
     this.#setWords(placed.words);
     this.#emptyBelow = 0;
@@ -470,14 +474,14 @@ export class PartitionIndex {
     let words: Uint32Array = new Uint32Array((this.#capacity + slackSlots) * slotWords);
     let placed = placeSlots(source, words, this.#partitionBits, this.#capacity);
     if (placed.end > words.length) {
-      // Slots that cluster at the upper end need more slack than usual.
+      // The entries are clustered at the upper end, and need more overflow slots than usual.
       words = new Uint32Array(placed.end);
       placed = placeSlots(source, words, this.#partitionBits, this.#capacity);
     }
     return { words, displacement: placed.displacement };
   }
 
-  /** Appends empty slots when a cluster has run into the end; homes stay as they are. */
+  /** Appends overflow slots when a run of occupied slots reaches the end of the array. Home slots do not change. */
   #extendSlack(): void {
     const slots = this.#words.length / slotWords;
     const words = new Uint32Array((slots + 8 + ((slots - this.#capacity) >>> 1)) * slotWords);

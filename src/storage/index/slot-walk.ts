@@ -1,6 +1,6 @@
 /**
- * Iterates over the slots of the index, and yields to the event loop at intervals. Slots may be added, removed and moved during a
- * pause, so the walk resumes at the token that it has reached.
+ * Iterates over the slots of the index, and yields to the event loop at intervals. Slots may be added, removed and moved during a pause, so
+ * the walk resumes from the token (key hash) that it had reached, rather than from a slot number.
  */
 
 import { nextTurn, type Clock } from '../../ports/clock.ts';
@@ -15,14 +15,15 @@ export class SlotWalk {
     this.#clock = clock;
   }
 
-  /** Counts the read of a record, which takes as long as visiting many slots. */
+  /** Charges a record read against the current tick's budget. One read takes as long as visiting many slots. */
   countRead(): void {
     this.#slotsThisTurn += storageLimits.sweptSlotsPerRead;
   }
 
   /**
-   * Visits the slots of a table; the signal stops it early. `visit` returns whether it has removed the slot. `skip` returns the
-   * first slot between `from` and `to` that may need a visit, or else `to`, and is much cheaper than visiting each slot.
+   * Visits the slots of a table, and stops early if `signal` is aborted. `visit` must return whether it removed the slot. `skip` must
+   * return the first slot in [`from`, `to`) that may need a visit, or `to` if there is none. Skipping is much cheaper than visiting each
+   * slot.
    */
   async visit(
     table: PartitionIndex,
@@ -41,7 +42,7 @@ export class SlotWalk {
       }
       const next = skip?.(slot, Math.min(table.slotCount, slot + storageLimits.sweptSlotsPerTurn)) ?? slot;
       this.#slotsThisTurn += next - slot;
-      // The entries after a removed slot have moved up.
+      // Removing a slot shifts the following entries back by one, so the same slot is examined again.
       slot = table.slotAfter(next > slot || visit(slot) ? next - 1 : slot);
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Lists the versions that a filter selects (core/key-branch.ts). It walks the index, and reads nothing from the disk.
+ * Lists the versions that match a key filter (core/key-branch.ts). It walks the index, and reads nothing from the disk.
  *
- * Slots move during writes, so the walk continues at a token after each pause.
+ * Writes can move index slots, so after yielding to the event loop the walk resumes from a token (key hash) rather than a slot number.
  */
 
 import type { KeyFilter } from '../../core/key-branch.ts';
@@ -51,14 +51,14 @@ export async function listFiltered(
 }
 
 interface Walked {
-  /** Ascending and distinct; at most `limit`. */
+  /** The matching tokens, ascending and without duplicates. There are at most `limit` of them. */
   readonly found: readonly Token[];
-  /** The first token that was not reached; undefined at the end of the range. */
+  /** The token at which the next walk should resume; undefined at the end of the range. */
   readonly next: Token | undefined;
   readonly seen: number;
 }
 
-/** Walks as many slots from the start of a range as fit into one event-loop tick. */
+/** Walks a range from its start, for at most one event-loop tick's budget of slots. */
 function walk(
   table: PartitionIndex,
   range: TokenRange,

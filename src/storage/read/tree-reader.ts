@@ -1,8 +1,8 @@
 /**
- * Serves the Merkle tree of anti-entropy: the hashes ("sums"), versions and records of token ranges.
+ * Serves anti-entropy's Merkle tree queries: the hashes ("sums"), versions and records of ranges of tokens (key hashes).
  *
- * The index is in token order, and its slots have all the fields that replicas compare. So sums and listings need no reads from the
- * disk. Slots move during writes, so a walk that pauses resumes at a token.
+ * The index is in token order, and its slots contain all the fields that replicas compare. So hashes and version lists need no disk reads.
+ * Writes can move slots, so after yielding to the event loop a walk resumes from a token rather than a slot number.
  */
 
 import { joinedActor } from '../../core/siblings/sibling-record.ts';
@@ -44,7 +44,7 @@ export class TreeReader {
 
   partitionSum(partition: number): VersionSum {
     const table = this.#index.own.tables[partition];
-    if (table === undefined) throw badRequest(`there is no partition ${partition}`);
+    if (table === undefined) throw badRequest(`partition ${partition} does not exist`);
     return table.sum;
   }
 
@@ -138,7 +138,7 @@ export class TreeReader {
     return { records: await this.#places.read(this.#index.own, found), rest: tokens.slice(reached) };
   }
 
-  /** The table of a partition, if the range is that whole partition. */
+  /** The index table of a partition, if `range` covers exactly that partition; otherwise undefined. */
   #wholeTable(range: TokenRange): PartitionIndex | undefined {
     const { tables } = this.#index.own;
     const partition = partitionOf(range.first, tables.length);
@@ -147,7 +147,10 @@ export class TreeReader {
     return isWhole ? tables[partition] : undefined;
   }
 
-  /** Adds the places of one token and returns their bytes; undefined if they are more than `room`. */
+  /**
+   * Appends the log locations of one token's records to `found`, and returns the records' total size. If `found` is not empty and the
+   * records would exceed `room` bytes or the page's record limit, appends nothing and returns undefined.
+   */
   #take(
     found: PlacedToken[],
     table: PartitionIndex,
@@ -158,7 +161,7 @@ export class TreeReader {
     const ofToken: PlacedToken[] = [];
     let bytes = 0;
     for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
-      // Corrupt entries are tried again, since the disk may have refused them only for a moment.
+      // Include entries that are marked as corrupt, since the read error may have been transient.
       const place = this.#index.placeOf(table, slot);
       ofToken.push({ token, place });
       bytes += place.length - entryHeaderBytes;
@@ -169,7 +172,7 @@ export class TreeReader {
     return bytes;
   }
 
-  /** Visits the tokens of a range; returns the first token that the visitor refused. */
+  /** Visits the tokens of a range. Returns the token at which `visit` stopped the walk, or undefined if the range was completed. */
   #walk(range: TokenRange, visit: VisitToken): Token | undefined {
     const { last } = range;
     for (const { table, first } of this.#tablesOf(range)) {
@@ -192,7 +195,7 @@ export class TreeReader {
     for (let partition = firstPartition; partition <= lastPartition; partition++) {
       const table = tables[partition];
       if (table === undefined) return;
-      // A table looks up tokens without the bits of its partition, so it can only seek its own tokens.
+      // A table ignores the partition bits of a token, so `seek` works only for tokens in the table's own partition.
       yield { table, first: partition === firstPartition ? table.seek(range.first) : table.firstSlot() };
     }
   }

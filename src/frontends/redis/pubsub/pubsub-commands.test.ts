@@ -217,7 +217,7 @@ test('a channel with too long a name is refused, and the other channels of the r
   const { reader } = await twoClients(context);
   reader.send(multibulk('SUBSCRIBE', 'a', 'x'.repeat(5_000), 'b'));
   const [first, refused, last] = await reader.replies(3);
-  assert.match(refused ?? '', /^-KEY_TOO_LARGE a channel of 5000 bytes/);
+  assert.match(refused ?? '', /^-KEY_TOO_LARGE the channel name has 5000 bytes/);
   assert.deepEqual(
     [first, last].map((reply) => reply?.slice(-4)),
     [':1\r\n', ':2\r\n'],
