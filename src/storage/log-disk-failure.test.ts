@@ -369,6 +369,20 @@ describe('a failing read', () => {
     assert.equal(store.partitionSum(partition).count, 1);
   });
 
+  test('is forgotten when the record is read after a restart', async () => {
+    const { disk, store } = await openOnDisk();
+    const record = recordOf({ key: 'a', wallMs: 2_000 });
+    await store.merge(record);
+    disk.failNext({ operation: 'read' });
+    await assert.rejects(Promise.resolve(store.get(record.key, record.token)), { code: 'DISK_READ_FAILED' });
+    await store.close();
+    const restarted = await openTestStore(disk.session());
+    const partition = partitionOf(record.token, 16);
+    assert.equal(restarted.partitionSum(partition).count, 0);
+    await assertHeld(restarted, record);
+    assert.equal(restarted.partitionSum(partition).count, 1);
+  });
+
   test('while merging keeps the newer version', async () => {
     const { disk, store } = await openOnDisk();
     await store.merge(recordOf({ key: longKey, value: 'first', wallMs: 1_000 }));

@@ -120,6 +120,24 @@ test('the last write of a client wins, even if the group of the key was enabled 
     assert.deepEqual([new Set(kinds), shown.map(textOf)], [new Set(['stored']), ['100', '100']]);
   }));
 
+test('a write that must first migrate its key does not overwrite a later write of another client', () =>
+  playOnStage({ groups: ['{}'] }, async ({ node, world }) => {
+    const key = bytes('a:1');
+    await node(1).put({ key, value: bytes('old') });
+    await node(1).members.set({ groups: ['{}', 'a:'] });
+    // A write with an expiry migrates its key first. A write without one need not.
+    const first = node(1).put({
+      key,
+      value: bytes('first'),
+      expiresAtMs: 2 ** 44,
+      client: { isGone: false },
+    });
+    await world.sleep(100);
+    const later = node(1).put({ key, value: bytes('later'), client: { isGone: false } });
+    assert.deepEqual([(await first).kind, (await later).kind], ['stored', 'stored']);
+    assert.equal(textOf(await node(3).get({ key })), 'later');
+  }));
+
 test('a plain write that goes through consensus is not lost while other nodes look for its key in the group', () =>
   playOnStage({ groups: ['{}'] }, async ({ node, world, slowDown, cluster }) => {
     const keys = Array.from({ length: 40 }, (_, at) => bytes(`a:${at}`));
