@@ -27,6 +27,19 @@ export async function supersedesOutside(
   return read?.result !== undefined && compareTimes(read.result.written, writtenOf(outside)) > 0;
 }
 
+/** Whether a blind write from before the key group would take effect if it were delivered to the group in `record`. */
+export async function adoptsLateWrite(
+  record: StoredRecord,
+  pages: TreePages,
+  late: StoredRecord,
+): Promise<boolean> {
+  const { key, version } = late;
+  const read = await withPages(pages, () =>
+    treeIn(record, pages).replayed(key, version, version.dot, { storesTimes: true }),
+  );
+  return read !== undefined && read.result.kind !== 'keep';
+}
+
 function treeIn(record: StoredRecord, pages: TreePages): GroupTree {
   return GroupTree.of(heldValueOf(record, 0, pages), record.key, pageLimits);
 }

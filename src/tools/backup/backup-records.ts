@@ -6,7 +6,7 @@
 import type { NodeId } from '../../core/config.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { holdsGroup } from '../../core/groups/group-record.ts';
-import { keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, tokenAfter, tokenOf, type Token, type TokenRange } from '../../core/ring/token.ts';
@@ -24,7 +24,12 @@ import { longValueOf } from '../../frontends/values/key-value.ts';
 import { StoreError } from '../../core/errors.ts';
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import { mergeRecords } from '../../core/record/merge.ts';
-import { keysOfGroup, supersedesOutside, type KeyContent } from '../../replica/groups/group-contents.ts';
+import {
+  adoptsLateWrite,
+  keysOfGroup,
+  supersedesOutside,
+  type KeyContent,
+} from '../../replica/groups/group-contents.ts';
 import { withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { PagesOfStores } from '../../replica/pages/pages-of-stores.ts';
 import { refuseNewerFormats } from '../../storage/recovery/format-check.ts';
@@ -74,7 +79,13 @@ export class BackupRecords implements AsyncDisposable {
           orLateWrite(await this.#decided(record), page.writes.get(keyText(record))),
         ),
       );
-      yield decided.flatMap((record) => record ?? []);
+      // A blind write of the key with a group's name is a write of one key in that group, so it is yielded in addition to the group.
+      yield decided
+        .flatMap((record) => record ?? [])
+        .flatMap((record) => {
+          const write = holdsGroup(record) ? page.writes.get(keyText(record)) : undefined;
+          return write === undefined ? [record] : [record, write];
+        });
       from = page.next;
     }
   }
@@ -146,6 +157,14 @@ export class BackupRecords implements AsyncDisposable {
     const record = newest && (await this.#decided(newest));
     const pages = record && holdsGroup(record) ? this.#pages.pagesOf(record) : undefined;
     return record !== undefined && pages !== undefined && (await supersedesOutside(record, pages, outside));
+  }
+
+  /** Whether a key of the key group in `record` has an acknowledged delete that had not reached the group at the time of the backup. */
+  async hasPendingDelete(record: StoredRecord, key: Uint8Array): Promise<boolean> {
+    const token = tokenOf(key);
+    const write = (await this.#page({ first: token, last: token })).writes.get(keyText(keyBytes(key)));
+    const pages = this.#pages.pagesOf(record);
+    return write?.tombstone === true && pages !== undefined && (await adoptsLateWrite(record, pages, write));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

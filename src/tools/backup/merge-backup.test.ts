@@ -8,6 +8,8 @@ import { recordOf, type RecordSketch } from '../../../test/support/storage/store
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
+import { historyAfter } from '../../core/record/history.ts';
+import { encodeRecord } from '../../core/record/record.ts';
 import { seenOne } from '../../core/siblings/seen.ts';
 import { dotOf, recordOf as siblingRecord } from '../../core/siblings/sibling-record.ts';
 import { GroupTree } from '../../replica/groups/group-tree.ts';
@@ -142,8 +144,13 @@ test('the keys of a key group are written one by one, and keys that migrated int
   );
   assert.ok(change.kind === 'put-trees');
   await source.store.mergeRun(treeRun(group, dot, change), 'write');
-  await source.store.merge(recordOf({ key: '{shop}7', tombstone: true, wallMs: 2_000 }));
-  // Late writes: one is older than a delete in the group, and one has the group's name.
+  // The tombstone that a migration leaves is a consensus version.
+  const moved = { key: Buffer.from('{shop}7'), dot: { ...dot, wallMs: 2_000 }, tombstone: true };
+  await source.store.merge(encodeRecord({ ...moved, history: historyAfter(undefined, false) }, crc32));
+  // Late writes: a delete that is newer than the group's entry and one that is older, a write that is older than a delete in the group,
+  // and a write of the key with the group's name.
+  await source.store.putHint('n2' as NodeId, recordOf({ key: '{shop}8', tombstone: true, wallMs: 2_000 }));
+  await source.store.putHint('n2' as NodeId, recordOf({ key: '{shop}9', tombstone: true, wallMs: 500 }));
   await source.store.merge(recordOf({ key: '{shop}deleted', value: 'late', wallMs: 500 }));
   await source.store.putHint('n2' as NodeId, recordOf({ key: '{shop}', value: 'late', wallMs: 2_000 }));
   const { backup, manifest } = await backupOf(folder, [source]);
@@ -162,12 +169,12 @@ test('the keys of a key group are written one by one, and keys that migrated int
   };
   const { counts, refused } = await mergeBackup(options);
   assert.deepEqual([counts, refused.lines], [{ ...noneWritten, written: names.length }, []]);
-  for (const name of names) {
+  for (const name of names.filter((each) => each !== '{shop}8')) {
     const { version } = target.records.get(name) ?? {};
     assert.deepEqual(
       [version && Buffer.from(version.value).toString(), version?.contentType],
       [`value of ${name}`, 'text/x'],
     );
   }
-  assert.equal(target.records.has('{shop}'), false);
+  assert.deepEqual([target.records.has('{shop}8'), target.records.has('{shop}')], [false, true]);
 });

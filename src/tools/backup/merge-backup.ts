@@ -2,9 +2,9 @@
 
 import { join } from 'node:path';
 
-import { equalBytes } from '../../core/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
+import { holdsGroup } from '../../core/groups/group-record.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -59,8 +59,9 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   await using records = await BackupRecords.open(folders, partitions);
   const counts: Record<Written, number> = { ...noneWritten };
   const refused = new RefusedKeys();
-  const { groups = [], siblings = [] } = manifest.record.settings ?? {};
+  const { groups = [], wholeGroups = [], siblings = [] } = manifest.record.settings ?? {};
   const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
+  const isMigrating = groups.some((name) => !wholeGroups.includes(name));
   const write = async (content: KeyContent): Promise<void> => {
     const { key, version: held } = content;
     const { dot, tombstone, contentType, expiresAtMs, value } = held;
@@ -90,9 +91,12 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   const writeRecord = async (record: StoredRecord): Promise<void> => {
     try {
       const group = record.tombstone ? undefined : groupKeys.groupOf(record);
-      const isOutside = group !== undefined && !equalBytes(group, record.key);
-      if (isOutside && (await records.isSupersededIn(group, record))) return;
-      for await (const content of records.keysIn(record)) await write(content);
+      const isGroup = holdsGroup(record);
+      if (group !== undefined && !isGroup && (await records.isSupersededIn(group, record))) return;
+      for await (const content of records.keysIn(record)) {
+        const isDeleted = isGroup && isMigrating && (await records.hasPendingDelete(record, content.key));
+        if (!isDeleted) await write(content);
+      }
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       refused.add(record.key, error.message);
