@@ -222,6 +222,22 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofGroups,
   },
   {
+    name: 'late-group-survives-a-rebuild',
+    guarantee: 'a replica that is being rebuilt does not replace a group by a plain write of its name',
+    file: 'src/replica/replica.ts',
+    find: 'if (hintFor === undefined && !record.agreed) this.#checkKeepsGroup(record);',
+    replace: '',
+    tests: ofGroups,
+  },
+  {
+    name: 'late-group-is-fetched-by-a-rebuild',
+    guarantee: 'a rebuild is not complete while a plain write hides a group',
+    file: 'src/replica/repair/anti-entropy-session.ts',
+    find: 'return refusal === undefined && holdsGroup(fetched)',
+    replace: 'return false && holdsGroup(fetched)',
+    tests: ofGroups,
+  },
+  {
     name: 'late-group-replay-leaves-no-copy',
     guarantee: 'a late write that loses in a group is not left outside of it',
     file: 'src/replica/groups/outside-keys.ts',

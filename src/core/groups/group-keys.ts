@@ -3,8 +3,9 @@
  * atomic operation. A key that is configured to keep siblings (concurrent versions) never belongs to a group.
  */
 
+import { equalBytes } from '../bytes.ts';
 import type { KeyFilter } from '../key-branch.ts';
-import { keyBytes, type KeyBytes } from '../record/key-bytes.ts';
+import { keyBytes, keyOf, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';
 
@@ -57,6 +58,12 @@ export class GroupKeys {
 
   has(key: KeyBytes): boolean {
     return this.isAny && this.groupOf(key) !== undefined;
+  }
+
+  /** Whether this is the key of the record that stores a group. */
+  isGroupName(key: KeyBytes): boolean {
+    const group = this.isAny ? this.groupOf(key) : undefined;
+    return group !== undefined && equalBytes(group, keyOf(key));
   }
 
   /** The key of the record that stores this key's group; undefined if the key is not in a group. */

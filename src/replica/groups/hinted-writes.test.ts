@@ -304,6 +304,37 @@ describe('a hinted write of the key with the name of a new group', () => {
       assert.equal(await textAt(a, 'session2'), 'other');
     }));
 
+  for (const first of ['the group', 'the write']) {
+    test(`does not replace the group at a rebuilt replica that fetches ${first} first`, () =>
+      play(async (key, { cluster, world }) => {
+        const [a, b, c] = key.replicas;
+        await key.split([c, key.other(0)]);
+        await defineGroup(key, 'session', [c, key.other(0)]);
+        const neighbour = neighbourOf(key);
+        await key.write(a, 'other', { key: bytes(neighbour) });
+        const dot = { wallMs: apiOf(a).wallNow(), counter: 0, actor: 'n9.x' };
+        await c.store?.merge(encodeRecord({ key: key.key, dot, value: bytes('new') }, crc32));
+        kill(b);
+        b.replaceDisk();
+        // The replica with the group never sees the write.
+        const separate = (...cutOff: readonly SimNode[]): void => {
+          cluster.network.heal();
+          cluster.network.partition([a.id], [c.id]);
+          for (const { id } of cutOff) cluster.network.partition([b.id], [id]);
+        };
+        separate(first === 'the group' ? c : a);
+        cluster.start(b);
+        await world.sleep(8 * second);
+        separate();
+        assert.ok(await cluster.waitUntil(() => b.store?.status().doubt === false, 120 * second, 1_000));
+        await key.split([a]);
+        await key.rewrite(c);
+        cluster.network.heal();
+        await world.sleep(8 * second);
+        assert.equal(await textAt(c, neighbour), 'other');
+      }));
+  }
+
   test('is not the base of a fast-path update at a replica that lacks the group', () =>
     play(
       async (key) => {

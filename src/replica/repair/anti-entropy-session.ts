@@ -11,6 +11,7 @@
  */
 
 import { errorCodeOf, StoreError, type ErrorCode } from '../../core/errors.ts';
+import { holdsGroup } from '../../core/groups/group-record.ts';
 import { wallMsMax } from '../../core/hybrid-logical-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
@@ -82,6 +83,8 @@ export class AntiEntropySession {
   readonly #signal: AbortSignal;
   /** Partitions with records that could not be fetched or were refused. */
   readonly #failed = new Set<number>();
+  /** The compared partitions for which the peer vouches. */
+  readonly #vouchedByPeer = new Set<number>();
 
   constructor(options: {
     readonly parts: SessionParts;
@@ -119,6 +122,7 @@ export class AntiEntropySession {
       const state = states[index];
       if (state === undefined) return;
       vouched.set(partition, state.vouched);
+      if (state.vouched === 'yes') this.#vouchedByPeer.add(partition);
       if (!equalSums(store.partitionSum(partition), state.sum)) different.push(partition);
       else equal.push({ partition, theirs: state.vouched });
     });
@@ -241,7 +245,9 @@ export class AntiEntropySession {
         const own = await (sparse
           ? heldUnderTokens(store, tokens, giveWay)
           : heldInRanges(store, before, giveWay));
-        walk.onVersions({ own, theirs: versions, rest: from, sparse });
+        // Fetch older versions too if one of them may be a key group that a later blind write hides (`#conflictsWithGroup`).
+        const wantsOlder = scope.upToMs === undefined && !this.#parts.nodeContext.groupKeys.isWhole;
+        walk.onVersions({ own: wantsOlder ? [] : own, theirs: versions, rest: from, sparse });
         return;
       }
       case 'range': {
@@ -304,9 +310,14 @@ export class AntiEntropySession {
       const { keep = (records) => replica.put(runOf(records, checksum), { origin }) } = this.#parts;
       const refusals = await keep(slice);
       const codes = new Map(refusals.map((refusal) => [refusal.index, refusal]));
-      for (const [index, { token }] of slice.entries()) {
+      for (const [index, record] of slice.entries()) {
+        const { token } = record;
         const refusal = codes.get(index);
         const partition = partitionOf(token, placement.partitions);
+        if (!vouching.vouchesFor(partition) && this.#conflictsWithGroup(record, refusal)) {
+          this.#awaitRound(record, partition);
+          continue;
+        }
         if (refusal === undefined) {
           fetchedIn.add(partition);
           continue;
@@ -330,6 +341,29 @@ export class AntiEntropySession {
     this.#progress.onFetched(fetched);
     if (refused > 0) this.#progress.onRefused(refused);
     if (trouble !== undefined) throw trouble;
+  }
+
+  /**
+   * Whether a fetched record and the stored version are a key group and a later blind write of the key with the group's name, in either
+   * order. A replica that missed the creation of the group may hold such a write. If this node vouched with the write in place of the group,
+   * a Paxos quorum could miss the group and lose all its keys.
+   */
+  #conflictsWithGroup(fetched: StoredRecord, refusal: RefusedRecord | undefined): boolean {
+    const { replica, groupKeys } = this.#parts.nodeContext;
+    if (!groupKeys.isGroupName(fetched)) return false;
+    if (!fetched.agreed) return refusal?.code === 'NOT_READY';
+    return refusal === undefined && holdsGroup(fetched) && !replica.holdsAgreed(fetched.token);
+  }
+
+  /**
+   * Leaves the partition unfinished, and starts a Paxos round in which the other replicas resolve the conflict. Does nothing if the peer is
+   * being rebuilt too: the round would have no quorum, and both nodes would wait forever.
+   */
+  #awaitRound(key: StoredRecord, partition: number): void {
+    if (!this.#vouchedByPeer.has(partition)) return;
+    const { agreement, config } = this.#parts.nodeContext;
+    this.#fail(key.token);
+    void agreement.settle(key, config.timing.requestTimeoutMs);
   }
 
   #fail(token: Token): void {

@@ -126,7 +126,7 @@ async function startCoordinator(
     random,
     checksum: crc32,
     siblingKeys: new SiblingKeys(),
-    groupKeys: { has: () => false },
+    groupKeys: { has: () => false, isGroupName: () => false, isWhole: true },
     observer,
     isUp: () => true,
     silentMs: () => 0,
