@@ -67,7 +67,7 @@ test('docs/operations/production.md says how much one core does', () => {
     /^\| mini-dynamo, HTTP \|.*?\|.*?\| ([\d.]+).*?\| ([\d.]+)/m.exec(summaryMarkdown(results)) ?? [];
   // Milliseconds of processor time for a thousand requests.
   const [writes, reads] = costs.map((cost) => `${Math.floor(1_000 / Number(cost))},000`);
-  const figures = /(One core, counted over all machines, handles about )[\d,]+( writes or )[\d,]+/;
+  const figures = /(For each CPU core that it uses, the cluster handles about )[\d,]+( writes or )[\d,]+/;
   const text = readFileSync(goingLive, 'utf8');
   const expected = text.replace(figures, `$1${writes}$2${reads}`);
   if (isUpdate) writeFileSync(goingLive, expected);
