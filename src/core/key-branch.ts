@@ -15,20 +15,20 @@ import type { Token } from './ring/token.ts';
 export interface KeyFilter {
   /** Selects the keys with any of these prefixes. */
   readonly prefixes: readonly Uint8Array[];
-  /** Also selects every key that is a bare hash tag, such as `{shop}`. Such a key stores the group of all keys with that tag. */
+  /** Also selects every key that is a bare hash tag, such as `{shop}`. The record of such a key stores all keys that have that tag. */
   readonly hasTags: boolean;
   /** Also selects the keys with these tokens (key hashes). */
   readonly tokens: readonly Token[];
   /**
-   * If set, the filter also selects versions that have an expiry, and tombstones, since a tombstone may have replaced such a version. It
-   * then excludes every version whose timestamp is before this time, even if another field selects the key.
+   * If set, the filter also selects versions that have an expiry. It selects tombstones too, since a tombstone may have replaced such a
+   * version. Versions written before this time are never selected, even if they match another field.
    */
   readonly expiringFromMs?: number | undefined;
 }
 
 export interface BranchCount {
   readonly name: Uint8Array;
-  /** The number of keys in the branch, excluding deleted keys. It may include expired keys, unless all keys of the branch have expired. */
+  /** The number of keys in the branch, excluding deleted keys. Expired keys may be counted as long as the branch has an unexpired key. */
   readonly keys: number;
 }
 
@@ -48,7 +48,7 @@ export function branchLength(key: KeyBytes): number {
   return skipped < key.keyLength ? skipped : 0;
 }
 
-/** Length of the branch that is common to all keys that extend this prefix; 0 if those keys may be in different branches. */
+/** Length of the branch of the keys that start with this prefix; 0 if those keys may be in different branches. */
 export function branchLengthOfPrefix(prefix: KeyBytes): number {
   return segmentEnd(prefix, databaseLength(prefix));
 }

@@ -1,6 +1,6 @@
 /**
- * Limits that several layers share. Most layers also have their own file, such as `storage-limits.ts`. The limit of every queue, retry,
- * batch, frame and cache is defined in one of these files. The limits that operators can change are in `config.ts`.
+ * Limits that several layers share. Most layers also have their own limits file, such as `storage-limits.ts`. The limit of every queue,
+ * retry, batch, frame and cache is defined in one of these files. The limits that operators can change are in `config.ts`.
  */
 
 const kibibyte = 1024;
@@ -24,7 +24,7 @@ export const limits = {
   peerPresentMs: 3_000,
   /** Initial value of the adaptive limit on concurrent client requests. It applies until the node has measured their latency. */
   admissionLimitStart: 256,
-  /** Lower bound of the adaptive concurrency limit. It keeps group commits large enough to be efficient on a slow disk. */
+  /** Lower bound of the adaptive concurrency limit. It lets enough writes share each fsync to use a slow disk efficiently. */
   admissionLimitMin: 32,
   /** Upper bound of the adaptive concurrency limit. This plus `admissionQueueMax` equals `requestsInFlightMax`. */
   admissionLimitMax: 4_096,
@@ -35,11 +35,13 @@ export const limits = {
   /** Maximum members in a cluster. Every member connects to every other member, which would be too expensive in a larger cluster. */
   membersMax: 256,
   /**
-   * Maximum number of key prefixes with their own home region. The limit is low because each record's key is compared with every prefix.
+   * Maximum number of key prefixes that can be assigned a home region. The limit is low because each record's key is compared with every
+   * prefix.
    */
   homesMax: 64,
   /**
-   * Maximum bytes in a group commit (one write, one fsync). A larger entry is written alone, so that small entries need not wait for it.
+   * Maximum bytes in a group commit (one write, one fsync). A log entry above this size is written alone, so that small entries need not
+   * wait for it.
    */
   batchBytesMax: 1 * mebibyte,
   /** Maximum tombstone GC watermarks (floors) in one message: 10 KiB in total. */
@@ -48,7 +50,7 @@ export const limits = {
   treeSlotsPerTurn: 16_384,
   /** Maximum versions in one page of `listVersions`. A page may exceed this limit to include all versions of its last token (key hash). */
   treeVersionsMax: 4_096,
-  /** Maximum bytes of hints stored per unreachable replica, and in total. Beyond that, missed writes are left to anti-entropy. */
+  /** Maximum bytes of hints stored per unreachable replica, and in total. Beyond these limits, anti-entropy repairs the missed writes. */
   hintBytesPerTargetMax: 256 * mebibyte,
   hintBytesMax: 1024 * mebibyte,
   hintReplayBatchMax: 1_024,
@@ -71,6 +73,6 @@ export const limits = {
    * timeouts.
    */
   queueWaitMsMax: 30_000,
-  /** Maximum keys per internode message. It fits a full client pipeline, and takes the receiver about 0.1 ms to process. */
+  /** Maximum keys per internode message. A full client pipeline fits in one message, which the receiver processes in about 0.1 ms. */
   keysAtOnceMax: 128,
 } as const;

@@ -14,14 +14,14 @@ export const laterHeapFlags: readonly string[] = [
   // V8's default, a few 4 MiB values per second trigger several full collections per second on each node.
   '--heap-growing-percent=300',
   // Per-request objects often survive one young-generation collection, so V8 would start to allocate them directly in the old generation
-  // (pretenuring). Each would then keep its whole request alive until a full collection. That costs a tenth of the CPU time of atomic
-  // updates.
+  // (pretenuring). Each such object would then keep its whole request alive until a full collection. With pretenuring, this takes a tenth
+  // of the CPU time of an atomic update.
   '--no-allocation-site-pretenuring',
 ];
 
 /**
- * Applies `laterHeapFlags`. These flags are internal to V8, so some versions may not support them. An unknown flag only prints an error
- * when it is set at run time, whereas on the command line it would stop Node from starting.
+ * Applies `laterHeapFlags`. These flags are internal to V8, so some V8 versions may not support them. They are set at run time, where an
+ * unknown flag only prints an error. On the command line, it would stop Node from starting.
  */
 export function tuneHeap(): void {
   for (const flag of laterHeapFlags) setFlagsFromString(flag);
@@ -30,8 +30,9 @@ export function tuneHeap(): void {
 /**
  * Settings for glibc; other C libraries ignore them.
  *
- * By default glibc keeps raising its mmap threshold, so index tables end up on the heap, and fragment it when a resize frees them. After
- * five million keys have been written, a fixed threshold lowers memory use from 63 to 51 bytes per key (benchmark/memory-per-key.ts).
+ * By default glibc keeps raising its mmap threshold, so index tables end up on the malloc heap. Each resize then frees a table and
+ * fragments that heap. After five million keys have been written, a fixed threshold lowers memory use from 63 to 51 bytes per key
+ * (benchmark/memory-per-key.ts).
  *
  * Index lookups access blocks of many MiB at random, so with 4 KiB pages most lookups miss the TLB. Huge pages for large blocks
  * save 6 to 8 % of the CPU time of a pipelined request.

@@ -2,8 +2,8 @@
  * The anti-entropy RPCs, which replicas use to find and fetch versions that differ.
  *
  * The node being repaired sends all the requests. It compares Merkle hashes of token ranges (called sums), lists the versions in ranges
- * that differ, and fetches the missing versions. Only `compare-now`, which asks the peer to repair itself, changes the peer's data. The
- * codecs below enforce the `limits.tree…` size limits on requests and replies.
+ * that differ, and fetches the missing versions. The only request that changes the peer's data is `compare-now`, which asks the peer to
+ * repair itself. The codecs below enforce the `limits.tree…` size limits on requests and replies.
  */
 
 import { wallMsMax, type HlcTime } from '../core/hybrid-logical-clock.ts';
@@ -31,7 +31,7 @@ import {
 /**
  * Whether a replica is authoritative for ("vouches for") a partition.
  * - `yes`: it still has every write that it acknowledged.
- * - `fresh`: it is a new node, which started on an empty disk and which its peers had never seen.
+ * - `fresh`: it is a new node: it started on an empty disk, and its peers had never seen it before.
  * - `no`: it is still fetching missing data.
  */
 export type Vouched = 'yes' | 'fresh' | 'no';
@@ -103,7 +103,10 @@ export type HealingRequest =
       readonly partitions: readonly number[];
     }
   | {
-      /** Asks the receiver which versions it holds for these tokens. The sender's own records for them are unreadable. */
+      /**
+       * Asks the receiver which versions it holds for these tokens. A node sends this request when it cannot read its own records for the
+       * tokens.
+       */
       readonly kind: 'testify';
       readonly timeoutMs: number;
       /** The tokens must be distinct and ascending. */

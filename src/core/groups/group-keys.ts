@@ -18,7 +18,7 @@ export class GroupKeys {
    * it is migrated.
    */
   isWhole = true;
-  /** True while a new cluster waits for its configured groups to be enabled. Clients cannot access the keys in those groups yet. */
+  /** True while a new cluster waits for its configured groups to be enabled. Until then, clients cannot access the keys in those groups. */
   areAwaited = false;
 
   constructor(siblings: Pick<SiblingKeys, 'has'>, names: readonly string[] = []) {

@@ -5,8 +5,8 @@
  *   bull:    one group of all keys with this prefix and no hash tag
  *   ''       one catch-all group of all other keys
  *
- * A group is stored in one record, whose key is the name of the group. If a client uses that name as a key, the key is stored inside the
- * group like any other member, so it cannot collide with the record. The key prefix that identifies a Redis database is ignored:
+ * A group is stored in one record, whose key is the name of the group. A client may use that name as a key too. Such a key is stored inside
+ * the group like any other member, so it cannot collide with the record. The key prefix that identifies a Redis database is ignored:
  * `@db1/{shop}:stock` is in the group `{shop}`.
  */
 
@@ -26,8 +26,8 @@ const databaseBytesMax = 6;
 const databases = Array.from({ length: 16 }, (_, index) => (index === 0 ? '' : `@db${index}/`));
 
 /**
- * Builds an index filter that finds the keys that have not yet been migrated into the named group. Returns undefined for `{}` and the
- * catch-all group, whose keys have no common prefix.
+ * Builds an index filter that finds the keys that still have to be migrated into the named group. Returns undefined for `{}` and the
+ * catch-all group, because their keys have no common prefix.
  */
 export function filterForMembers(name: string): KeyFilter | undefined {
   if (name === byTag || name === '') return undefined;
@@ -75,7 +75,7 @@ export class NamedGroups {
     return { prefixes: [prefix], hasTags: this.#isByTag && tag === undefined, tokens };
   }
 
-  /** Builds an index filter for the records that may contain keys with an expiry and were written at or after `expiringFromMs`. */
+  /** Builds an index filter for the records that may contain expiring keys. It skips records that were written before `expiringFromMs`. */
   filterForExpiring(expiringFromMs: number): KeyFilter {
     const tokens = this.namedRecords.map((key) => tokenOf(key));
     return { prefixes: [], hasTags: this.#isByTag, tokens, expiringFromMs };

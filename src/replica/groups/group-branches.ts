@@ -1,7 +1,7 @@
 /**
- * Lists the top-level key prefixes (branches), such as `user:`, of the keys in key groups. A key group stores several keys in one record,
- * so those keys are not in the storage index and the group records must be read. All groups that are configured by prefix are read, but
- * only a limited number of hash-tag groups. A group is sorted by key, so each branch takes one lookup, regardless of its size.
+ * Lists the top-level key prefixes (branches), such as `user:`, of the keys in key groups. A key group stores several keys in one record.
+ * Those keys are not in the storage index, so the group records must be read. Every group that is configured by prefix is read, but at most
+ * `tagsMax` hash-tag groups are. A group is sorted by key, so each branch takes one lookup, regardless of its size.
  */
 
 import { segmentEnd, type BranchCount, type BranchList } from '../../core/key-branch.ts';

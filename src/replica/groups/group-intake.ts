@@ -39,7 +39,7 @@ export interface GroupIntakeOptions {
   readonly isFirst: () => boolean;
   /** Whether all writes that were issued before the groups were enabled have reached their replicas. */
   readonly isSettled: () => Promise<boolean>;
-  /** Whether this node's disk has corrupt records. Scans do not list their keys. */
+  /** Whether this node's disk has corrupt records. Scans miss the keys of such records. */
   readonly hasUnreadable: () => Promise<boolean>;
   readonly observer: Observer;
 }
@@ -67,7 +67,9 @@ interface Pass {
 
 export class GroupIntake {
   readonly #options: GroupIntakeOptions;
-  /** The cluster settings, as JSON, at the time of the last pass that migrated every key that it found. */
+  /**
+   * The cluster settings, as JSON, at the time of the last successful pass. A pass is successful if it migrates every key that it finds.
+   */
   #cleanUnder: string | undefined;
   #pass: Pass | undefined;
 
@@ -91,11 +93,12 @@ export class GroupIntake {
       await this.#set({ groups: wanted });
       return replicaLimits.intakePauseMs;
     }
-    // More keys to migrate can appear while old writes are in flight, or while a removed member may still return to hand over its data.
+    // More keys to migrate can appear while writes from before the groups were enabled are in flight. They can also appear if a removed
+    // member returns to hand over its data.
     const wasSettled = (record.removed ?? []).length === 0 && (await isSettled());
     const settings = JSON.stringify(record.settings);
-    // Scans are slow, so do not repeat a successful pass while old writes may still arrive or a record is corrupt. Such a pass could not be
-    // the final one.
+    // While old writes may still arrive or a record is corrupt, no pass can be the final one. Scans are slow, so do not repeat a successful
+    // pass in that state.
     const isClean = this.#cleanUnder === settings;
     if (isClean && ((await hasUnreadable()) || !wasSettled)) return replicaLimits.intakeRestMs;
     const pass =

@@ -1,6 +1,6 @@
 /**
- * Expands key groups in a scan. A key group stores several keys in one record. Its keys are listed in sorted order, at the position of that
- * record's token (key hash).
+ * Expands key groups in a scan. A key group stores several keys in one record. The scan lists those keys in sorted order when it reaches
+ * the record's token (key hash).
  *
  * A page of results may end inside a group. The next page then resumes after the last key returned. So a key that exists throughout the
  * scan is listed exactly once, even if other keys are added or deleted.
@@ -85,7 +85,7 @@ export class GroupScan {
           entries.push({ ...entry, keysOfGroup: group.tree.length });
           continue;
         }
-        // The group's last key was deleted after the scan listed the group.
+        // The group has become empty since the scan listed it.
         if (group.tree.length === 0) continue;
         const behind = compareTokens(from, place) === 0 ? from.behind : undefined;
         const start = behind ?? startInGroup?.(group.tree.length);
@@ -126,8 +126,8 @@ function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter | undefined
 }
 
 /**
- * Lists up to `limit` keys of a group that match `prefix`. `start` is the key to resume after, or the index to start at. `isCut` is true if
- * more keys remain. Resolves to undefined if a page of the group's B+tree is unavailable.
+ * Lists up to `limit` of a group's keys that start with `prefix`. `start` is the key to resume after, or the index to start at. `isCut` is
+ * true if more keys remain. Resolves to undefined if part of the group's B+tree is unavailable.
  */
 async function listKeys(
   { tree, pages }: Extract<GroupRead, { readonly kind: 'read' }>,

@@ -46,8 +46,8 @@ export function isInClusterMode(session: Session): boolean {
 }
 
 /**
- * The key counts of each database. An exact count requires a scan of all keys, so it is attempted only for an explicit `INFO keyspace`. It
- * falls back to an estimate if there are too many keys or there is no quorum.
+ * The key counts of each database. An exact count requires a scan of all keys, so it is attempted only for an explicit `INFO keyspace`.
+ * Even then, the counts are estimated if there are too many keys or there is no quorum.
  */
 async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promise<Section> {
   const counted = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
@@ -175,8 +175,8 @@ export function lastSaveOf(
 }
 
 /**
- * The `Memory` section. `used_memory` is normally the memory of the process. If the whole keyspace is a cache, it is the size of the cached
- * data instead, because clients compare it with `maxmemory`.
+ * The `Memory` section. `used_memory` is normally the memory that the process uses. If the whole keyspace is a cache, `used_memory` is the
+ * size of the cached data instead, because clients compare that field with `maxmemory`.
  */
 function memory({ all, caches, policy }: MemoryStatus): Section {
   const { rss, heapUsed, external } = process.memoryUsage();
@@ -208,7 +208,7 @@ function human(bytes: number): string {
   return `${(bytes / { K: 2 ** 10, M: 2 ** 20, G: 2 ** 30 }[unit]).toFixed(2)}${unit}`;
 }
 
-/** The `CPU` section, in seconds. The `children` fields are zero, because the node has no child processes. */
+/** The `CPU` section, in seconds. It covers only this process, so the `children` fields are always zero. */
 function processorTime(): Section {
   const { system, user } = process.cpuUsage();
   return [

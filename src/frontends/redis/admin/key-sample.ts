@@ -3,7 +3,7 @@
  * peer.
  *
  * The store knows how many records it holds. Tokens are key hashes, so the first records in token order are a random sample. The sample
- * gives the fraction of keys in each database, and the fractions that are deleted or have an expiry.
+ * shows what fraction of the keys is in each database, is deleted, or has an expiry.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -39,9 +39,9 @@ export class KeySample {
   }
 
   /**
-   * Estimates the number of keys in each database, counting only keys that pass `isShown`. With `of` set to `share`, it estimates only this
-   * node's share of the keys, because cluster-mode clients add up the counts of all nodes. The result is exact if the sample covers the
-   * whole store and every node holds all keys.
+   * Estimates the number of keys in each database, counting only keys that pass `isShown`. If `of` is `'share'`, only this node's share of
+   * the keys is counted, because cluster-mode clients add up the counts of all nodes. The result is exact if the sample covers the whole
+   * store and every node holds all keys.
    */
   async estimate(
     of: 'cluster' | 'share',

@@ -6,9 +6,9 @@
  * that have an expiry, and then follows the change notifications of all nodes. If it may have missed notifications (a gap), it scans again,
  * but only for recently written keys.
  *
- * Each node invalidates the caches of its own clients, but only one node raises the event. The key's first live replica raises the event
- * and announces to all other nodes that it has done so. If the announcement does not arrive in time, the next replica takes over. So,
- * except during a network partition, the event is raised once even if a node stalls or crashes.
+ * Each node invalidates the caches of its own clients, but only one node raises the event. That node is the key's first live replica. It
+ * then announces to all other nodes that it has raised the event. If the announcement does not arrive in time, the next replica takes over.
+ * So, except during a network partition, the event is raised once even if a node stalls or crashes.
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -36,7 +36,7 @@ export interface ExpiredKeysOptions {
 const channel = Buffer.from('expired-keys');
 /** The width of a timer bucket. Keys that expire in the same bucket are checked together. */
 const bucketMs = 50;
-/** How long a replica waits for each replica ahead of it in the key's preference list to raise the event. */
+/** Before a replica raises the event itself, it waits this long for each live replica that precedes it in the key's preference list. */
 const delayPerRankMs = 1_000;
 const retryMs = 500;
 /** When rescans are needed back to back, the pause after each scan is this multiple of the scan's duration, capped at `restMsMax`. */
@@ -147,7 +147,8 @@ export class ExpiredKeys implements KeyNewsListener {
     const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
     const owners = node.placementOf(key).owners.filter((owner) => owner === node.id || up.has(owner));
     const rank = owners.includes(node.id) ? owners.indexOf(node.id) : owners.length;
-    // If this node has stalled, another node may already have raised the event. Wait longer, so that the announcement can arrive.
+    // If this node has stalled, another node may already have raised the event. Wait longer, so that the other node's announcement can
+    // arrive.
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const tell = (): void => {
       if (this.#expiries.get(name) !== atMs) return;
@@ -164,8 +165,8 @@ export class ExpiredKeys implements KeyNewsListener {
   }
 
   /**
-   * Scans until no scan is pending. If notifications are missed during a scan, another scan follows, because the running scan may already
-   * be past the changed keys.
+   * Scans until no scan is pending. If notifications are missed during a scan, another scan follows, because the first scan may already
+   * have passed the changed keys.
    */
   async #scanWhileDue(): Promise<void> {
     const { wallNow } = this.#server;

@@ -64,19 +64,19 @@ export type KeptMemory = readonly { readonly start: number; readonly bytes: Uint
 export type HostFunction = (stack: LuaStack) => number;
 
 /**
- * The name of the WebAssembly import that instrumented loops call periodically to check the time limit. The import can be repurposed
- * because only Lua's clock uses it, and scripts cannot access that clock.
+ * The name of the WebAssembly import that Lua's instrumented loops call periodically to check the time limit. The import originally serves
+ * only Lua's clock, which scripts cannot access, so it is safe to repurpose.
  */
 const asks = '_emscripten_get_now_is_monotonic';
 const pageBytes = 64 * 1024;
 const emptyPage = Buffer.alloc(pageBytes);
-/** A memory copy of at least this size triggers a time check, because it takes as long as many loop iterations. */
+/** A memory copy of at least this size is as slow as many loop iterations, so it triggers a check of the time limit. */
 const longCopyBytes = pageBytes;
 /** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
 const countMask = 8;
 /**
  * The byte offset of `nCcalls` in a `lua_State` (lstate.h of Lua 5.1). That field counts the nested C calls. The next field, `baseCcalls`,
- * holds the count from when the thread was resumed. The thread can yield only if `nCcalls` does not exceed `baseCcalls`.
+ * holds the value that `nCcalls` had when the thread was resumed. The thread can yield only if `nCcalls` does not exceed `baseCcalls`.
  */
 const waitingCallsAt = 52;
 /** If a thread can't pause now, the hook tries again after this many instructions. */
@@ -157,7 +157,7 @@ export class LuaMachine {
     this.#snapshot = this.#copy();
   }
 
-  /** Takes a snapshot of the memory, excluding the C stack. The static data lies below that stack, and the heap above it. */
+  /** Takes a snapshot of the static data and the heap. The C stack, which lies between them in memory, is skipped. */
   #copy(): KeptMemory {
     // Find the last non-zero word of the heap. Most of the heap is unused, so whole pages are compared first.
     let heapEnd = this.#memory.bytes.length;
