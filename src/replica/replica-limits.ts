@@ -5,25 +5,28 @@ const mebibyte = 1024 * kibibyte;
 
 export const replicaLimits = {
   /**
-   * The number of slots in the hash table that records when this node last wrote each key that keeps siblings. It must be a power of two.
-   * The table takes 2 MiB. Hash collisions enlarge causal contexts until tombstone GC trims them, and doubling the table halves that
-   * growth.
+   * The number of slots in the hash table that tracks this node's last write to each key with siblings (concurrent versions). It must be a
+   * power of two. The table takes 2 MiB. A hash collision makes a causal context larger until tombstone GC trims it. Doubling the table
+   * halves that overhead.
    */
   siblingWriteSlots: 1 << 18,
-  /** How long a node retries an update of the cluster record (membership and settings). This allows for several Paxos rounds. */
+  /** How long a node keeps retrying an update of the cluster record (membership and settings). This is enough for several Paxos rounds. */
   recordRoundsMsMax: 10_000,
   /** How long a node waits for the other members to receive a newly chosen cluster record, before switching to that record itself. */
   recordToldMs: 200,
-  /** How long a node that peers reject as unknown waits before it exits. A newly started node needs this time to connect to a majority. */
+  /**
+   * How long a node waits before it exits, once peers have rejected it as unknown. A newly started node needs this time to connect to a
+   * majority.
+   */
   strangerGraceMs: 5_000,
   /**
-   * The maximum number of queued peer requests that belong to a later placement epoch. They wait until this node enters that epoch, which
-   * takes an fsync or two.
+   * The maximum number of queued peer requests that belong to a later placement epoch. They wait until this node enters that epoch.
+   * Entering an epoch takes an fsync or two.
    */
   earlyRequestsMax: 4_096,
   /**
-   * The number of peers that a node probes per heartbeat, round-robin. Including replies, that is 24 messages per second, and probing 100
-   * nodes takes 8.5 s.
+   * The number of peers that a node probes per heartbeat, round-robin. This comes to 24 messages per second, including replies. Probing all
+   * of 100 nodes takes 8.5 s.
    */
   probesPerHeartbeat: 6,
   /**
@@ -34,8 +37,8 @@ export const replicaLimits = {
   /** How long the advertised node waits at shutdown for its peers to pick a successor. That takes milliseconds unless a peer is frozen. */
   handOverMsMax: 3_000,
   /**
-   * A node that can no longer be the advertised node keeps disconnecting Sentinel clients for this multiple of `timing.peerDownAfterMs`. By
-   * then, all peers have stopped advertising it.
+   * When the advertised node becomes unable to serve, it keeps disconnecting Sentinel clients for this multiple of
+   * `timing.peerDownAfterMs`. After that time, no peer advertises it any more.
    */
   shedClientsFactor: 3,
   /**
@@ -52,8 +55,8 @@ export const replicaLimits = {
   /** The maximum number of unanswered requests per peer, which bounds the backlog for a paused peer. */
   peerRequestsInFlightMax: 16_384,
   /**
-   * A node exits if peers keep reporting for this long that another process is using its id. If that process were dead, the peers would
-   * have noticed by then.
+   * A node exits if its peers keep reporting, for this long, that another process is using its id. The peers need less time than this to
+   * notice that a process is dead.
    */
   idInUseGraceMs: 10_000,
   /**
@@ -71,8 +74,7 @@ export const replicaLimits = {
    */
   admissionWaitMsMax: 750,
   /**
-   * How long a starting node holds client requests while it connects to its peers. It dials each peer immediately, and retries within this
-   * time.
+   * How long a starting node holds client requests while it connects to its peers. This leaves time to retry a failed connection attempt.
    */
   firstContactMsMax: 2_000,
   /**
@@ -97,20 +99,21 @@ export const replicaLimits = {
   groupsReadAtOnce: 256,
   /** The maximum number of elements of a large collection that one update migrates into a key group. */
   entriesCopiedAtOnce: 10_000,
-  /** The number of keys that a scan lists from a key group per batch, so that only one batch's pages are in memory. */
+  /** The number of keys that a scan lists from a key group per batch. Only the B+tree pages of one batch are in memory at a time. */
   keysListedAtOnce: 1_000,
   /** Each update of a key group also removes expired keys. It may remove as many keys as it adds, plus this number. */
   expiredPerChange: 100,
   /** The maximum number of updates in one consensus round. About this many queue up for a hot counter during a round. */
   changesPerRound: 256,
   /**
-   * The maximum total bytes that the updates of one round may rewrite. Each update reads and writes the whole value, and the round must
-   * finish within its timeout, so fewer updates of a large value share a round.
+   * The maximum total bytes that the updates of one consensus round may rewrite. Each update reads and writes the whole value, and the
+   * round must finish within its timeout. So the larger the value, the fewer updates share a round.
    */
   changedBytesPerRound: 4 * mebibyte,
   /**
-   * The maximum number of versions of one large value that may be queued while a lagging replica fetches the value's missing pages. Further
-   * versions are refused, because a hot value can get a hundred per second. Their pages are fetched along with a later version.
+   * The maximum number of versions of one large value that a lagging replica queues while it fetches the value's missing B+tree pages. A
+   * hot value can get a hundred versions per second, so further versions are refused. The pages of a refused version are fetched along with
+   * a later version.
    */
   treeVersionsWaiting: 32,
   /**
@@ -122,27 +125,27 @@ export const replicaLimits = {
   /** How long a key counts as contended after a conflict with another node. A node must acquire a lease to update a contended key. */
   contentionMs: 1_000,
   /**
-   * How long a node may keep starting consensus rounds under one lease. Later rounds cost half as much as the first, but make other nodes
-   * wait longer for the lease.
+   * How long a node may keep starting consensus rounds under one lease. Each further round costs half as much as the first, but it makes
+   * other nodes wait longer for the lease.
    */
   leaseRoundsMs: 20,
   /** A lease on a key expires after this time unless it is extended. A consensus round takes less time, even on a busy machine. */
   keyLeaseMsMax: 250,
   /**
-   * The shortened timeout for a node that was already silent for the whole of the normal timeout. A healthy but idle node replies within
-   * this time.
+   * The timeout for a node that has already been silent for longer than the normal timeout. A healthy but idle node replies within this
+   * shorter time.
    */
   silentAnswerMs: 20,
   /**
-   * How long a node waits for a lease. This is long enough for two other nodes to hold the lease first, so a longer wait means that the
-   * granting replica is unresponsive.
+   * How long a node waits for a lease. This is long enough for two other nodes to hold the lease first. If it is exceeded, the replica that
+   * grants the lease must be unresponsive.
    */
   leaseWaitMsMax: 600,
-  /** The maximum time by which a queued update's timeout is extended, as long as the updates ahead of it make progress. */
+  /** A queued update's timeout is extended while the updates ahead of it make progress. This is the maximum extension. */
   keyQueueWaitMsMax: 10_000,
   /**
-   * How long a request that is blocked by an undecided transaction waits before aborting that transaction. A transaction's consensus rounds
-   * normally take less time.
+   * How long a request waits for an undecided transaction that blocks it. The request then aborts the transaction. A transaction's
+   * consensus rounds normally take less time than this.
    */
   transactionGraceMs: 200,
   /** How often a blocked request checks whether the transaction that blocks it has been decided. */
@@ -152,7 +155,7 @@ export const replicaLimits = {
    * same replicas as its keys.
    */
   ledgersPerNode: 64,
-  /** How long the records of finished transactions stay in an idle ledger. */
+  /** How long an idle ledger keeps the outcomes of finished transactions. */
   ledgerRestMs: 1_000,
   /** The number of aborted transactions that a coordinator caches, to avoid reading the ledger. */
   abortsRemembered: 1_024,
@@ -161,11 +164,14 @@ export const replicaLimits = {
   /** The maximum number of stored Paxos promises that one background sweep checks for abandoned rounds. */
   promisesPerSweep: 256,
   /**
-   * The maximum number of partitions in one request for the Merkle hashes that validate a proposed tombstone GC watermark. Each hash
+   * The maximum number of partitions per request when Merkle hashes are compared to validate a new tombstone GC watermark. Each hash
    * requires a scan of all versions in its partition.
    */
   floorPartitionsPerRequest: 128,
-  /** The number of local versions that anti-entropy lists, or looks up, per event-loop tick. Either batch takes about a millisecond. */
+  /**
+   * The number of local versions that anti-entropy lists per event-loop tick, and the number that it looks up. Each batch takes about a
+   * millisecond.
+   */
   treeVersionsPerTurn: 2_048,
   treeLookUpsPerTurn: 512,
   /** The read rate of an automatic scrub: 160 GB per week, which is too slow to affect clients. */
@@ -182,14 +188,15 @@ export const replicaLimits = {
   /** The maximum rate of hinted handoff to one target: a tenth of the bandwidth of a gigabit link. */
   hintReplayBytesPerSecond: 12 * mebibyte,
   /**
-   * The maximum number of hints stored per second for a replica that is up but misses writes. Anti-entropy repairs the remaining writes.
+   * The maximum number of hints stored per second for a replica that is up but misses writes. Anti-entropy repairs the missed writes that
+   * get no hint.
    */
   hintsPerSecondWhileUp: 1_000,
   /** The maximum number of timed-out requests that are retained in case a late reply arrives. Their records stay in memory meanwhile. */
   lateRepliesMax: 4_096,
   /** A timed-out request whose records exceed this size is not retained for a late reply. */
   lateReplyRecordBytesMax: 16 * kibibyte,
-  /** The minimum latency at which a peer is suspected of being slow. A garbage collection or a short burst of load can take this long. */
+  /** A peer is never suspected of being slow at a latency below this. A garbage collection or a short burst of load can take this long. */
   suspectAfterMsMin: 20,
   /** How often a peer that is suspected of being slow is sent an extra read, to check whether it has recovered. */
   probeMs: 250,
@@ -223,12 +230,12 @@ export const replicaLimits = {
   /** If an event-loop tick takes at least this long, anti-entropy treats the node as busy with client requests. */
   healingBusyTurnMs: 2,
   /**
-   * The pause between non-urgent comparisons of Merkle hashes or version lists. It is several times as long as one comparison takes on both
-   * nodes.
+   * The pause between non-urgent comparisons of Merkle hashes or version lists. The pause is several times longer than the work that one
+   * comparison causes on the two nodes.
    */
   healingComparisonRestMs: 5,
   /**
-   * The fraction of time that a busy node spends on anti-entropy. The urgent fraction applies while some of its partitions may lack
+   * The fraction of time that a busy node spends on anti-entropy. `healingShareUrgent` applies while some of the node's partitions may lack
    * acknowledged writes.
    */
   healingShare: 0.2,
@@ -243,11 +250,13 @@ export const replicaLimits = {
    */
   comparisonPausesMax: 32,
   /**
-   * A lagging replica counts as catching up if its lag shrinks by this many versions between two heartbeats. The comparison with that
-   * replica is then postponed.
+   * A lagging replica counts as catching up if its lag shrinks by this many versions between two heartbeats. Anti-entropy then postpones
+   * its comparison with that replica.
    */
   catchUpVersionsMin: 256,
-  /** The maximum time for which a comparison with a lagging replica is postponed, since that replica may hold the only copy of a write. */
+  /**
+   * How long a comparison with a lagging replica may be postponed. There is a limit because that replica may hold the only copy of a write.
+   */
   catchUpMsMax: 60_000,
   /**
    * The minimum number of partitions that a cluster scan covers in its first request for a page. If that request does not fill the page,
@@ -255,13 +264,13 @@ export const replicaLimits = {
    */
   scanPartitionsMin: 16,
   /**
-   * The maximum number of times that a scan queries the replicas for one page. The page is then returned, even if only deleted keys were
-   * found.
+   * The maximum number of times that a scan queries the replicas for one page. At this limit, the page is returned even if it contains only
+   * deleted keys.
    */
   scanPassesPerPage: 8,
   /**
-   * The number of recent versions for which a node remembers how they arrived (write, hint or repair). It is a power of two. The entries
-   * take 2 MiB, and cover about a second on a busy node.
+   * A node remembers how each recent version arrived (by write, hint or repair). This is the number of versions remembered, a power of two.
+   * They take 2 MiB, and cover about a second on a busy node.
    */
   arrivalsRemembered: 65_536,
   /** The maximum bytes of keys or records per batched RPC. Larger batches are split. This is well below the smallest frame size limit. */

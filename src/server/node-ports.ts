@@ -1,8 +1,8 @@
 /**
  * Sets up a node's networking: the peer transport, the HTTP and Redis frontends, and their listening ports.
  *
- * A node can restart within its process, and each run is called an incarnation. Each incarnation opens new connections and listeners, on
- * the same addresses as the previous incarnation.
+ * A node can restart without its process exiting. Each start begins a new incarnation of the node. Each incarnation opens new connections
+ * and listeners, on the same addresses as the previous incarnation.
  */
 
 import { join } from 'node:path';
@@ -86,7 +86,7 @@ export class NodePorts {
   /** Counters of the components outside `DynamoNode`: the peer transport, listeners, TLS, access control and caches. */
   readonly #counters: Counters;
   readonly #access: Access;
-  /** The address for clients. Its port is updated to the bound port once the first incarnation is listening. */
+  /** The address for clients. Once the first incarnation is listening, this holds the port that was actually bound. */
   #listen: Address;
   #answerLast: () => Promise<unknown> = () => Promise.resolve();
   /** Returns the current cluster record (the agreed membership), or undefined before the first incarnation starts. */
@@ -146,8 +146,8 @@ export class NodePorts {
       siblings: describeSiblings(config.siblings),
       ...(this.#peerTls === undefined ? {} : { tls: this.#peerTls }),
       frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,
-      // This limit ignores the configured `valueBytesMax`: values may have been stored before it was lowered, and a cluster record may
-      // exceed it.
+      // This limit ignores the configured `valueBytesMax`, because a frame may carry a larger value that was stored before the setting was
+      // lowered. A cluster record may be larger too.
       laterFrameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
       silentMsMax: programLimits.peerSilenceFactor * config.timing.peerDownAfterMs,
       clock,
@@ -266,7 +266,10 @@ export class NodePorts {
     }
   }
 
-  /** The protocols that a client port accepts: the `served` protocols over TLS, in plaintext or both, plus the protocols in `peers`. */
+  /**
+   * The protocols that a client port accepts. These are the `served` protocols (over TLS, in plaintext, or both) and the protocols in
+   * `peers`.
+   */
   #forClients(
     served: readonly PortProtocol[],
     port: () => SharedPort,
@@ -408,7 +411,7 @@ function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() =
 
 /**
  * Loads Lua when the first Redis client connects. Loading it at startup would be wasteful, since many nodes have no Redis clients. Loading
- * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile. Loading has two stages of about 20 ms
+ * it on the first script would be too late: a lock with a one-second TTL could expire meanwhile. The two stages of loading take about 20 ms
  * each, so they run in separate event-loop ticks.
  */
 function withLua(accept: PortProtocol['accept'], clock: Clock): PortProtocol['accept'] {

@@ -7,8 +7,8 @@ export const storageLimits = {
   /** Default maximum size of a value. The setting `valueBytesMax` may raise it up to `valueBytesCeiling`. */
   valueBytesDefault: 8 * mebibyte,
   /**
-   * The number of replicas that may each accept siblings of one key during a network partition, without the merged record exceeding the
-   * size limit.
+   * During a network partition, several replicas may each accept siblings (concurrent versions) of one key. The size limit of a record is
+   * divided among this many replicas, so that the merged record still fits.
    */
   siblingWritersMax: 4,
   /** The highest allowed `valueBytesMax`. A larger value would block a peer connection for too long, so applications should split it. */
@@ -16,24 +16,24 @@ export const storageLimits = {
   /** The maximum number of distinct writers (coordinators) whose versions one store may hold. An index slot has 16 bits for the writer. */
   actorsMax: 0xfff0,
   /**
-   * The maximum bytes of entries queued for the log. Further writes are refused with `OVERLOADED`. This is enough for two replicas' hints
-   * of a maximum-size value, in addition to small writes.
+   * The maximum bytes of entries queued for the log. Further writes are refused with `OVERLOADED`. The limit leaves room for two hints of a
+   * maximum-size value, in addition to small writes.
    */
   logQueueBytesMax: 160 * mebibyte,
   /**
-   * The maximum bytes of the log's tail that are cached in memory for reads: a few hundred thousand small records. The buffer grows with
-   * the log, up to this size.
+   * The maximum bytes of the log's tail that are cached in memory for reads. This fits a few hundred thousand small records. The buffer
+   * grows with the log, up to this size.
    */
   logTailBytes: 24 * mebibyte,
   /**
    * Group commit delays the next fsync by `commitDelayMs` if at least `commitDelayFromArrivals` clients are writing concurrently. The delay
-   * collects more writes, which saves fsyncs and reply messages. It is skipped with fewer clients, or if a log write takes less than
-   * `commitDelayFromWriteMs`, because it would then cost more than it saves.
+   * collects more writes, which saves fsyncs and reply messages. There is no delay if a log write takes less than `commitDelayFromWriteMs`.
+   * With so fast a disk, or with fewer clients, the delay would cost more than it saves.
    */
   commitDelayFromArrivals: 3,
   commitDelayMs: 1,
   commitDelayFromWriteMs: 4,
-  /** The maximum number of batches of small entries that may be queued ahead of a waiting large batch. */
+  /** The maximum number of small batches that may overtake a large batch in the log's write queue. */
   longBatchOvertakenMax: 8,
   /** The maximum number of entries in one group commit. Adding them to the index blocks the event loop for a few milliseconds. */
   batchEntriesMax: 4_096,
@@ -46,8 +46,8 @@ export const storageLimits = {
    */
   segmentBytesDefault: 64 * mebibyte,
   /**
-   * On a small disk, segments shrink so that `segmentsOfDiskMin` of them fit, but not below `segmentBytesMin`. The log's reserved space and
-   * the compaction threshold shrink in proportion.
+   * On a small disk, segments shrink so that `segmentsOfDiskMin` of them fit. They are never smaller than `segmentBytesMin`. The log's
+   * reserved space and the compaction threshold shrink in proportion.
    */
   segmentBytesMin: mebibyte,
   segmentsOfDiskMin: 32,
@@ -70,7 +70,10 @@ export const storageLimits = {
   maintenanceShare: 0.1,
   /** The maximum fraction of event-loop time for compaction. It applies when a lot of garbage has accumulated in the log. */
   maintenanceShareMax: 0.4,
-  /** The bytes that background work writes to a large file between two fsyncs. It is small because these fsyncs delay clients' writes. */
+  /**
+   * The bytes that background work writes to a large file between two fsyncs. The amount is small because a long fsync delays clients'
+   * writes.
+   */
   maintenanceSyncBytes: 256 * kibibyte,
   /** The default limit on compaction I/O, in bytes read and written per second. It is twenty times the write rate of a busy node. */
   compactionBytesPerSecondDefault: 32 * mebibyte,
@@ -78,27 +81,32 @@ export const storageLimits = {
   compactionDeadSegmentsDefault: 4,
   /** The number of index slots that compaction scans for live entries per event-loop tick. That takes half a millisecond. */
   compactionSlotsSeenPerTurn: 16_384,
-  /** The number of index slots that compaction updates per event-loop tick. That takes a millisecond if they are far apart in memory. */
+  /**
+   * The number of index slots that compaction updates per event-loop tick. That takes a millisecond if the slots are far apart in memory.
+   */
   compactionSlotsPerTurn: 256,
   /** The number of index slots scanned per event-loop tick when removing a B+tree's obsolete pages. That takes a millisecond. */
   pageSlotsPerTurn: 8_192,
   /** The number of index slots that a sweep of the index (`SlotWalk`) reads per event-loop tick. That takes a millisecond. */
   sweptSlotsPerTurn: 32_768,
   /**
-   * The maximum number of index slots to visit when computing a partition's Merkle hash up to a given time without yielding. That takes
-   * three milliseconds. If more slots would be needed, the partition is hashed over several event-loop ticks.
+   * The maximum number of index slots that are visited without yielding, to compute a partition's Merkle hash up to a given timestamp. That
+   * takes three milliseconds. If more slots would be needed, the partition is hashed over several event-loop ticks.
    */
   recentSlotsMax: 65_536,
   /** In a sweep, reading a record from the log costs as much as reading this many slots. */
   sweptSlotsPerRead: 256,
-  /** The maximum number of index slots that a prefix scan visits per event-loop tick (a millisecond or two), and per page of results. */
+  /**
+   * The maximum number of index slots that a prefix scan visits per event-loop tick, and per page of results. One tick's slots take a
+   * millisecond or two.
+   */
   filteredSlotsPerTurn: 262_144,
   filteredSlotsMax: 8_388_608,
   /** The maximum number of log segments in one store. An index slot has 16 bits for the segment. */
   segmentsMax: 0xffff,
   /**
-   * The bytes of zeros that are preallocated at a time past the end of the active segment. A batch larger than `preallocatedForBytesMax`
-   * does not trigger preallocation.
+   * The bytes of zeros by which the active segment is extended at a time, ahead of the writes. A batch larger than
+   * `preallocatedForBytesMax` does not trigger this preallocation.
    */
   preallocatedBytes: mebibyte,
   preallocatedForBytesMax: 32 * 1024,
@@ -124,11 +132,14 @@ export const storageLimits = {
   reserveStepShare: 1 / 16,
   /** The maximum number of obsolete segment files that are kept for reuse. One compaction usually frees about this many. */
   spareFilesMax: 5,
-  /** The maximum number of corrupt log ranges that are reported to the operator. The `quarantine` directory contains all of them. */
+  /**
+   * The maximum number of corrupt log ranges that are reported to the operator. The `quarantine` directory also holds the ranges beyond
+   * this limit.
+   */
   quarantinedMax: 100,
   /** The maximum number of entries in one page of a scan. Each entry's key has to be read from the log. */
   scanPageMax: 1_000,
-  /** The number of records that a read of a token (key hash) range processes per event-loop tick. That takes half a millisecond. */
+  /** When a range of tokens (key hashes) is read, this many records are processed per event-loop tick. That takes half a millisecond. */
   treeRecordsPerTurn: 64,
   /**
    * The maximum number of records in one page of a token range. A page may exceed it to include all records of one token. The receiver
@@ -141,7 +152,10 @@ export const storageLimits = {
   readGapBytesMax: 4 * kibibyte,
   /** Reads up to this size are synchronous. A read from the page cache then takes 1 µs, compared with 16 µs through the thread pool. */
   synchronousReadBytesMax: 64 * kibibyte,
-  /** The maximum bytes of hints that one read loads into memory. A read always returns at least one hint, even if it is larger. */
+  /**
+   * The maximum bytes of hints that one read loads into memory. A read always returns at least one hint, even if that hint exceeds the
+   * limit.
+   */
   hintReadBytesMax: 8 * mebibyte,
   /** The bytes of records per batch when importing data from an earlier storage engine's format. */
   conversionBatchBytes: 1 * mebibyte,
@@ -155,8 +169,9 @@ export const storageLimits = {
   /** Maximum size of `node-state.json`, which has a few short fields. */
   nodeStateBytesMax: 16 * kibibyte,
   /**
-   * Maximum size of `known-peers.json`. The current members, plus an equal number of former members, take at most 70 KiB. compat(0.1.0):
-   * the limit is much higher because earlier releases kept all former members until the next restart.
+   * Maximum size of `known-peers.json`. The current members, plus an equal number of former members, take at most 70 KiB.
+   *
+   * compat(0.1.0): the limit is much higher because earlier releases kept all former members until the next restart.
    */
   knownPeersBytesMax: 8 * mebibyte,
   /**
@@ -165,8 +180,8 @@ export const storageLimits = {
    */
   knownPeersSaveMs: 5_000,
   /**
-   * The number of keys cached in memory, so that comparing a key needs no read from the log. It must be a power of two. The cache takes 17
-   * MiB.
+   * The number of keys that are cached in memory, so that key comparisons need not read the log. It must be a power of two. The cache takes
+   * 17 MiB.
    */
   keysRemembered: 262_144,
   /** The size of the separate key cache for Paxos promises. It is small because promises are short-lived. */

@@ -65,8 +65,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-questions-rest-on-one-record',
     guarantee: 'no request is served under other settings than its sender knows',
     file: 'src/replica/regions/region-peers.ts',
-    find: 'if (epoch !== this.#mark) return',
-    replace: 'if (epoch === -1) return',
+    find: 'if (epoch !== this.#mark)',
+    replace: 'if (epoch === -1)',
     tests: ['src/replica/regions/region-peers.test.ts'],
   },
   {

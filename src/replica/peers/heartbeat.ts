@@ -25,8 +25,8 @@ export interface HeartbeatOptions {
   /** Called with each reply to a probe. `askedAtMs` is the monotonic time at which the probe was sent. */
   readonly onPong: (peer: NodeId, pong: Pong, askedAtMs: number) => void;
   /**
-   * Called with the peers that have just missed a probe. The callback can alert other nodes that probe the same peers but get no probes
-   * from this heartbeat.
+   * Called with the peers that have just missed a probe. The callback can alert nodes that also monitor those peers, but that this
+   * `Heartbeat` does not probe.
    */
   readonly onSuspects?: (peers: readonly NodeId[]) => void;
 }
@@ -62,8 +62,8 @@ export class Heartbeat {
   }
 
   /**
-   * Asks all live peers to probe the nodes in `rumours` immediately; the default is this node. The cluster's compatibility level must
-   * support rumours (gossiped requests to probe a node).
+   * Sends rumours (gossiped requests to probe a node) to all live peers, which then probe the named nodes immediately. By default, the
+   * rumour names this node. The cluster's compatibility level must support rumours.
    */
   announce(rumours: readonly NodeId[] = [this.#options.self]): void {
     const { health, clock } = this.#options;
@@ -94,8 +94,9 @@ export class Heartbeat {
   }
 
   /**
-   * How long a peer has been unresponsive; `Infinity` if it is down. A healthy but idle peer may send nothing for seconds, so this call
-   * probes an idle peer. The peer's whole silence is reported only once that probe is overdue.
+   * How long a peer has been unresponsive; `Infinity` if it is down. A healthy but idle peer may send nothing for seconds, so this method
+   * probes a peer that has been silent. It returns the time since that probe until the reply is overdue, and the full length of the silence
+   * after that.
    */
   stalledMs(peer: NodeId): number {
     const { health, clock } = this.#options;

@@ -2,9 +2,9 @@
  * Decides which peers to probe at each heartbeat, and which rumours to spread (after SWIM, Das et al. 2002). A rumour is a node id sent
  * along with a probe; it asks the receiver to probe that node.
  *
- * A node probes its peers round-robin (the "rotation"), a fixed number at each heartbeat, so idle traffic per node does not grow with the
- * cluster. A peer that leaves a probe unanswered is probed again at each heartbeat, and a rumour about it is sent to all peers. A node
- * whose own status has changed sends a rumour about itself.
+ * A node probes its peers in round-robin order (the "rotation"). It probes a fixed number per heartbeat, so its idle traffic does not grow
+ * with the cluster. A peer that leaves a probe unanswered is probed again at each heartbeat, and a rumour about it is sent to all peers. A
+ * node whose own status has changed sends a rumour about itself.
  *
  * A rumour only triggers a direct probe. Requests are never relayed, so a peer counts as up only if this node can reach it directly. Clock
  * readings, Merkle hashes and status reports also come directly from the peer. If the cluster is so small that each heartbeat probes all
@@ -59,8 +59,8 @@ export class ProbeSchedule {
   }
 
   /**
-   * Sets the peers to probe. `level` is the compatibility level. `phase`, from 0 to 1, shifts the start of the rotation. It is needed for
-   * peers in another region, where starting after this node's id would not spread the probes evenly.
+   * Sets the peers to probe. `level` is the compatibility level. `phase`, from 0 to 1, shifts the start of the rotation. The shift is
+   * needed for peers in another region, because there, starting after this node's id would not spread the probes evenly.
    */
   setPeers(peers: readonly NodeId[], level: number, phase = 0): void {
     this.#probesAll = beatsPerRotation({ peers: peers.length, level }) === 1;

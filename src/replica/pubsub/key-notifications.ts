@@ -1,9 +1,9 @@
 /**
- * Notifies nodes of key changes ("news"), whichever node coordinated the write. The notifications serve client-side caching, and clients
- * that block until a key expires.
+ * Notifies nodes of key changes ("news"), whichever node coordinated the write. The notifications are used for client-side caching, and for
+ * clients that wait for a key to expire.
  *
- * A node with listeners announces its interest to all nodes every second. The other nodes then notify it of each write that has, or may
- * have, taken effect. If no node is interested, nothing is sent.
+ * A node with listeners announces its interest to all nodes every second. The other nodes then notify it of each write that may have taken
+ * effect. If no node is interested, nothing is sent.
  *
  * Notifications may be lost when a connection breaks. So they have sequence numbers, and each node sends a heartbeat notification every
  * second even if no key has changed. If a number is skipped or the heartbeats stop, the receiver knows that it may have missed changes.
@@ -97,7 +97,10 @@ export class KeyNews {
   readonly #readFloorMs: () => number;
   /** The tombstone GC watermark ("floor") as of the last heartbeat. It is a lower bound on the timestamps of all unreported writes. */
   #floorMs = 0;
-  /** The floor when this node started listening. `#floorsMs` holds, for each peer, the floor when its last notification arrived. */
+  /**
+   * The GC watermark when this node started listening. `#floorsMs` holds, for each peer, the watermark when that peer's last notification
+   * arrived.
+   */
   #firstFloorMs = 0;
   readonly #floorsMs = new Map<string, number>();
   #listensSinceMs = 0;
@@ -195,7 +198,7 @@ export class KeyNews {
   ): Promise<ChangeOutcome<Answer>> {
     const { usedKeys } = this;
     let changed: readonly Changed[] = [];
-    // Accumulate reads across all calls of `decide`, because a call that resumes unfinished work does not read the same keys again.
+    // Accumulate the reads of all calls of `decide`. A later call may resume unfinished work, and does not read the earlier keys again.
     const uses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
     const note = (name: Uint8Array, dot: Dot): void => {
       const key = keyBytes(name);
@@ -227,8 +230,8 @@ export class KeyNews {
   onArrival(records: readonly StoredRecord[], isOfGroup: (record: StoredRecord) => boolean): void {
     if (!this.isWanted) return;
     if (records.some(isOfGroup)) {
-      // A key group stores several keys in one record, which does not show which of them changed. So report a gap instead: directly to the
-      // local listeners, and to other nodes by skipping a sequence number.
+      // A key group stores several keys in one record, and the record does not show which keys changed. So report a gap instead. Local
+      // listeners are told directly, and other nodes see a skipped sequence number.
       this.#missed(this.#id);
       this.#number++;
       this.#clock.nextTurn(() => void this.#send());
@@ -255,7 +258,10 @@ export class KeyNews {
     }
   }
 
-  /** Sends the queued changes to the interested nodes. The heartbeat of a node that has listeners goes to all nodes instead. */
+  /**
+   * Sends the queued changes to the interested nodes. If this is a heartbeat and this node has listeners, the message goes to all nodes, to
+   * announce this node's interest.
+   */
   #send(isBeat = false): Promise<number> {
     const changed = this.#waiting;
     this.#waiting = [];
@@ -298,7 +304,7 @@ export class KeyNews {
   /** Reports to the listeners that notifications from a node may have been missed. */
   #missed(node: string): void {
     const heardAtFloorMs = node === this.#id ? Infinity : (this.#floorsMs.get(node) ?? this.#firstFloorMs);
-    // Use the lower of the two floors, because floors are reset to zero when a cluster becomes a new region.
+    // Use the lower of the two GC watermarks, because watermarks are reset to zero when a cluster becomes a new region.
     for (const listener of this.#listeners) listener.onGap(Math.min(heardAtFloorMs, this.#floorMs));
   }
 
@@ -307,8 +313,8 @@ export class KeyNews {
     const nowMs = this.#clock.monotonicNow();
     if (wants) {
       const wasWanted = this.isWanted;
-      // If all interest had expired, this node has not been reporting changes. Skip a sequence number, so that listeners from before the
-      // pause detect the gap.
+      // If all interest had expired, this node has not been reporting changes. Skip a sequence number, so that any peer that was listening
+      // before the pause detects the gap.
       if (nowMs >= this.#wantedUntilMs) this.#number++;
       this.#wantedUntilMs = nowMs + wantedMs;
       this.#wantedBy.set(node, this.#wantedUntilMs);

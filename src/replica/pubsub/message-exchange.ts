@@ -39,8 +39,9 @@ import { Subscriptions, type ListenerKind, type Subscriber } from './subscriptio
 /** The frontends' interface to pub/sub. */
 export interface MessagesApi {
   /**
-   * Sends a message to all subscribers, and resolves to the number of deliveries that the nodes report before a timeout. Throws
-   * `KEY_TOO_LARGE` or `VALUE_TOO_LARGE` before sending anything. If `to` is given, only those peers and this node receive the message.
+   * Sends a message to all subscribers. Resolves to the number of deliveries, not counting nodes that do not reply in time. If the channel
+   * name or the message is too long, throws `KEY_TOO_LARGE` or `VALUE_TOO_LARGE` and sends nothing. If `to` is given, only those peers and
+   * this node receive the message.
    */
   publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number>;
   /** The number of subscriptions on this node that match a message. Throws the same errors as `publish`. */
@@ -85,11 +86,11 @@ interface Sent {
 /** The internal channel on which a node sends its filter. Earlier releases ignore this channel, and send no filter. */
 const filterChannel = new TextEncoder().encode('channel-filter');
 
-/** The state for reordering the messages received from one incarnation of a peer. */
+/** The state that restores the order of the messages from one incarnation (process lifetime) of a peer. */
 interface Arrivals {
   readonly incarnation: number;
   readonly order: MessageOrder<() => void>;
-  /** Cancels the timeout for a missing message. It is set only while later messages are queued behind the missing message. */
+  /** Cancels the timeout for a missing message. Defined only while later messages are queued behind the missing message. */
   cancelTimer: CancelTimer | undefined;
 }
 
@@ -122,10 +123,11 @@ export class MessageExchange implements MessagesApi {
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
     readonly peers: () => readonly MessagePeer[];
     /**
-     * Whether this node has recently stalled. If so, its copies of the peers' filters may lack subscriptions confirmed during the stall.
+     * Whether this node has recently stalled. If so, its copies of the peers' filters may be missing subscriptions that were confirmed
+     * during the stall.
      */
     readonly wasStalled: () => boolean;
-    /** How long a new subscription waits for an unresponsive peer. It equals the time after which that peer is considered down. */
+    /** How long a new subscription waits for an unresponsive peer. After this time, the peer is considered down. */
     readonly confirmMsMax: number;
   }) {
     this.#wasStalled = options.wasStalled;
@@ -276,7 +278,7 @@ export class MessageExchange implements MessagesApi {
     const arrivals = this.#arrivalsFrom(from);
     const isFilter = this.#noteFilter(from.id, message, place.number);
     const deliver = (): void => onEnd({ kind: 'published', deliveries: this.#deliver(message) });
-    // Acknowledge a filter immediately, without waiting for earlier messages, because a subscription on the sender is blocked on it.
+    // Acknowledge a filter immediately, without waiting for earlier messages. The sender cannot confirm a subscription until then.
     if (isFilter) deliver();
     for (const next of arrivals.order.take(place, isFilter ? () => undefined : deliver)) next();
     if (arrivals.order.waiting > replicaLimits.messagesHeldMax) this.#giveUp(arrivals);

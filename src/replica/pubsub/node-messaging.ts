@@ -34,7 +34,7 @@ export function createMessaging(
     clockReading: () => nodeClock.last,
     peerIncarnation: (peer: NodeId) => health.incarnationOf(peer),
   };
-  // Nodes of earlier releases don't support pub/sub, and their heartbeats lack the field.
+  // Nodes of earlier releases don't support pub/sub, and their heartbeats have no `takesMessages` field.
   const takesMessages = (peer: NodeId): boolean | undefined => health.conditionOf(peer)?.takesMessages;
   const stateOf = (id: NodeId): MessagePeer => {
     const isUp = health.isUp(id, clock.monotonicNow());

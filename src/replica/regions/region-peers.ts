@@ -6,8 +6,8 @@
  * replicas carry a fingerprint ("mark") of that record in their epoch field (core/ring/regions.ts). The receiver refuses a request unless
  * the fingerprint matches its own record. Heartbeats and requests for the cluster record have no epoch.
  *
- * Nodes of other regions are probed round-robin, separately from members (peers/probe-schedule.ts). If such a node misses a probe, this
- * node asks the other members of its own region to probe that node too.
+ * Nodes of other regions are probed round-robin, separately from members (peers/probe-schedule.ts). If a remote node misses a probe, the
+ * other members of the local region are asked to probe it too.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -91,7 +91,10 @@ interface KnownRegion {
   record?: ClusterRecord;
   heard?: HeardRegion;
   isAsked?: boolean;
-  /** Set if the other region has rejected this node as unknown: the version of its cluster record that removed this node's region. */
+  /**
+   * The version of the other region's cluster record that removed this node's region. Set once the other region has rejected this node as
+   * unknown.
+   */
   strangerSince?: number;
 }
 
@@ -107,7 +110,10 @@ export class RegionPeers {
   /** The RPC client for requests without an epoch: heartbeats, requests for the cluster record, and forwarded client requests. */
   readonly #talk: RemoteCalls;
   readonly #regionOf = new Map<NodeId, KnownRegion>();
-  /** Maps connected nodes of other regions to their cluster's `founding` fingerprint. The local cluster record may not list them yet. */
+  /**
+   * The connected nodes of other regions, each with the fingerprint that identifies its region (`founding`). The local cluster record may
+   * not list these nodes yet.
+   */
   readonly #unnamed = new Map<NodeId, number>();
   #known: readonly KnownRegion[] = [];
   #own: ClusterRecord | undefined;
@@ -169,7 +175,7 @@ export class RegionPeers {
     return this.#health.silentMs(peer, this.#options.clock.monotonicNow());
   }
 
-  /** See `TransportHandler.unansweredMs`. A node in no known region is never probed, so the result for it is `Infinity`. */
+  /** See `TransportHandler.unansweredMs`. Returns `Infinity` for a node that is in no known region, because such a node is never probed. */
   unansweredMs(peer: NodeId): number {
     if (!this.#regionOf.has(peer)) return Infinity;
     return this.#health.unansweredMs(peer, this.#options.clock.monotonicNow());
@@ -199,7 +205,7 @@ export class RegionPeers {
     return this.#known.flatMap(({ heard }) => heard ?? []);
   }
 
-  /** The cluster records of the other regions, omitting any record that does not list this region. */
+  /** The cluster records of the other regions. A record is omitted if it does not list this node's region. */
   get records(): readonly ClusterRecord[] {
     return this.#known.flatMap(({ record }) =>
       record !== undefined && this.#isKnownTo(record) ? record : [],
@@ -227,7 +233,10 @@ export class RegionPeers {
     });
   }
 
-  /** The replication lag that a region's nodes have reported. If all of them are down, the time since the last contact is added. */
+  /**
+   * The replication lag that a region's nodes have reported. If all those nodes are down, the time since the last contact is added to the
+   * lag.
+   */
   #lagOf({ region, record }: KnownRegion): RegionLag | undefined {
     const ids = (record?.members ?? region.nodes).map(({ id }) => id);
     const up = ids.filter((id) => this.isUp(id));
@@ -271,7 +280,8 @@ export class RegionPeers {
       const known = before.find(({ region: { id = region.id, founding } }) => {
         return founding === region.founding && id === region.id;
       });
-      // The reply to a request in flight updates only the old object, so reset `isAsked` in the copy.
+      // If a request for the region's cluster record is in flight, its reply clears `isAsked` only in the old object. So clear it in the
+      // copy.
       return { ...known, region, isAsked: false };
     });
     this.#regionOf.clear();
@@ -283,7 +293,10 @@ export class RegionPeers {
     this.homeRequests.follow(regions);
   }
 
-  /** Assigns connected but unlisted nodes to their region, so that this node can fetch that region's newer cluster record from them. */
+  /**
+   * Finds the region of each connected node that the local cluster record does not list. This node can then fetch that region's newer
+   * cluster record from such a node.
+   */
   #lookUnnamed(): void {
     for (const [id, founding] of this.#unnamed) {
       const known = this.#known.find(({ region }) => region.founding === founding);
@@ -305,7 +318,7 @@ export class RegionPeers {
     this.#heartbeat.setPeers(peers, Math.min(...levels), rank < 0 ? 0 : rank / members.length);
   }
 
-  /** The live nodes of a region, replicas of the key first. */
+  /** The live nodes of a region. The key's replicas come first. */
   #nodesFor(name: string, key: Uint8Array): readonly NodeId[] {
     const known = this.#known.find(({ region }) => region.name === name);
     const { record, heard } = known ?? {};
@@ -314,7 +327,7 @@ export class RegionPeers {
     return [...owners.filter((id) => up.includes(id)), ...up.filter((id) => !owners.includes(id))];
   }
 
-  /** The name of the default home region, if it is not this region and all its nodes are down; otherwise undefined. */
+  /** The name of the default home region, if that is another region and all its nodes are down; otherwise undefined. */
   get missingHome(): string | undefined {
     const { usual } = this.homeRequests;
     return usual === undefined || this.#nodesFor(usual, new Uint8Array(0)).length > 0 ? undefined : usual;
@@ -367,8 +380,8 @@ export class RegionPeers {
   }
 
   /**
-   * Records that a peer has rejected this node as unknown, starting with version `since` of the peer's cluster record. Returns false if the
-   * peer is not a node of another known region.
+   * Notes that a peer has rejected this node as unknown. `since` is the version of the peer's cluster record in which this node's region
+   * was removed. Returns false unless the peer belongs to another region that this node knows.
    */
   unknownTo(peer: NodeId, since: number): boolean {
     const known = this.#regionOf.get(peer);
@@ -444,7 +457,8 @@ export class RegionPeers {
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: clockReading() }, reply);
     for (let tries = 1; !transport.send(from.id, frame, longTailOf(reply)); tries++) {
       observer.count('replies.dropped');
-      // A forwarded client request is never resent, so retry sending its reply. For other requests, the sender retries instead.
+      // A forwarded client request is never resent, so retry sending its reply. Other replies can be dropped, because the peer repeats the
+      // request.
       if (reply.kind !== 'forwarded' || tries === regionLimits.homeAnswerTries) return;
       await sleep(clock, regionLimits.homeAnswerPauseMs);
     }
@@ -464,7 +478,11 @@ export class RegionPeers {
     if (request.kind === 'record' && request.step === 'ask') return await answerRecord(request);
     if (!isForRegions(request))
       return refused('BAD_REQUEST', `this ${request.kind} request is not accepted from another region`);
-    if (epoch !== this.#mark) return refused('PLACEMENT_MISMATCH', 'cluster record fingerprint mismatch');
+    if (epoch !== this.#mark)
+      return refused(
+        'PLACEMENT_MISMATCH',
+        "the request's fingerprint does not match this node's cluster record",
+      );
     return await answer(request, from.id);
   }
 

@@ -25,7 +25,7 @@ export interface RequestOptions {
   readonly context?: Dot | undefined;
   /**
    * For imported data: the version id of the original write, in this or another cluster. The new write is backdated by a few seconds, so it
-   * loses to all later writes (core/record/former-dot.ts). If this is set, `context` is the version that the write replaces.
+   * loses to all later writes (core/record/former-dot.ts). If `writtenAs` is set, `context` is the version that the new write replaces.
    */
   readonly writtenAs?: Dot | undefined;
   /** Called with the dot (version id) of a write before its value is encoded, so the callback may still modify the value. */
@@ -131,7 +131,7 @@ export interface KeyEntry {
 
 /** The position at which a page of a scan begins. */
 export interface ScanPlace extends Token {
-  /** If the page starts in the middle of the key group at this token, it starts after this key. */
+  /** Set if the page starts in the middle of the key group at this token. The page then starts after this key. */
   readonly behind?: Uint8Array;
 }
 
@@ -139,8 +139,8 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly from: ScanPlace;
   readonly limit: number;
   /**
-   * Restricts the scan to keys with this prefix. The page may still contain other keys. The caller must ignore those keys: not all replicas
-   * listed them, so they may be stale.
+   * Restricts the scan to keys with this prefix. The page may still contain other keys, which the caller must ignore. They may be stale,
+   * because not all replicas listed them.
    */
   readonly prefix?: Uint8Array | undefined;
   /**

@@ -3,8 +3,8 @@
  * its timestamp is at or before the cutoff (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
  * A cutoff never decreases. It is kept even after its cache is removed from the settings, since another node may return with an old disk
- * that still holds evicted versions. If several prefixes match a key, the latest of their cutoffs applies. The exception is a prefix marked
- * `isApart`, which ignores the cutoffs of shorter prefixes.
+ * that still holds evicted versions. If several prefixes match a key, the latest of their cutoffs applies. However, if a prefix is marked
+ * `isApart`, the cutoffs of shorter prefixes do not apply to its keys.
  */
 
 import type { CacheCut } from '../../core/caches/cache-limits.ts';
@@ -61,7 +61,9 @@ export class CacheCuts {
     return '';
   }
 
-  /** The names of a cache's prefix and of the prefixes nested in it, except those marked `isApart`. Empty for an unknown cache. */
+  /**
+   * The names of a cache's prefix and of all longer prefixes that start with it, except those marked `isApart`. Empty for an unknown cache.
+   */
   namesIn(prefix: string): readonly string[] {
     const parts = this.#known.filter((each) => each.prefix.startsWith(prefix) && each.isApart !== true);
     return parts.some((each) => each.prefix === prefix) ? parts.map(({ name }) => name) : [];
@@ -93,7 +95,7 @@ export class CacheCuts {
     throw new StoreError('STALE_VERSION', message);
   }
 
-  /** Filters `cuts` down to those that add a prefix, raise its cutoff, or newly mark it as `isApart`. */
+  /** Returns the `cuts` that change something: those that add a prefix, raise a cutoff, or newly mark a prefix as `isApart`. */
   higher(cuts: readonly CacheCut[]): readonly CacheCut[] {
     return cuts.filter(({ prefix, cutMs, isApart = false }) => {
       const known = this.#known.find((each) => each.prefix === prefix);

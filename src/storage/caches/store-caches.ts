@@ -5,17 +5,16 @@
  *   const store = await caches.open(openLogStore({ …, caches }));
  *
  * Each cache has an eviction cutoff, a timestamp that is persisted before it takes effect. From then on, versions up to the cutoff are
- * neither returned nor accepted. Their index slots are removed when cache sizes are next measured. All replicas measure at the same time,
- * so they stay in sync. Eviction needs no log entry, since any version that a log replay restores is still below the cutoff. One small file
- * stores the cutoffs and the settings:
+ * neither returned nor accepted. The index slots of those versions are removed when cache sizes are next measured. All replicas measure at
+ * the same time, so they stay in sync. Eviction needs no log entry, since any version that a log replay restores is still below the cutoff.
+ * One small file stores the cutoffs and the settings:
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{"cuts":[{"prefix":"cache:","cutMs":1797764919169}],
  *    "settings":{"caches":[{"prefix":"cache:","bytes":2000000000}],"setAtMs":1797764900000}}}
  *
- * An index slot has no field for the cache of its key. Instead, the slot is labelled through its actor (writer) ordinal, which refers to a
- * (writer, cache) pair in `ActorTable`. When a cache is added, the existing keys with the same top-level prefix are read once to label
- * their slots. Once all keys of a cache are labelled, a marker entry with an empty writer is added to the table, so that checkpoints record
- * that labelling is complete.
+ * Each index slot is labelled with the cache of its key. A slot has no field for this, so its actor (writer) ordinal refers to a (writer,
+ * cache) pair in `ActorTable`. When a cache is added, the existing keys that share its top-level prefix are read once, to label their
+ * slots. A marker entry with an empty writer is then added to `ActorTable`. In a checkpoint, this marker shows that labelling is complete.
  */
 
 import { AgeBytes, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -99,7 +98,7 @@ export class StoreCaches {
   #settings: CacheSettings = { caches: [], setAtMs: 0 };
   #recovered: RecoveredIndex | undefined;
   #store: ServedStore | undefined;
-  /** The latest queued write of the file, and the latest queued measurement. Neither `Promise` rejects. */
+  /** The most recently queued write of `caches.json`, and the most recently queued measurement. Neither `Promise` rejects. */
   #changing: Promise<unknown> = Promise.resolve();
   #measuring: Promise<unknown> = Promise.resolve();
   #naming: Promise<void> | undefined;
@@ -139,7 +138,9 @@ export class StoreCaches {
     for (const name of this.#whole) actors.intern('', name);
   }
 
-  /** Attaches to the store once it is open. Before resolving, evicts any versions below a cutoff that the log replay restored. */
+  /**
+   * Attaches to the store once it is open. The log replay may have restored evicted versions, so they are removed before the call resolves.
+   */
   async open<Opened extends ServedStore>(opening: Promise<Opened>): Promise<Opened> {
     const store = await opening;
     this.#store = store;
@@ -175,7 +176,7 @@ export class StoreCaches {
 
   /**
    * Raises cutoffs, ignoring any that are lower than the current value. When the call resolves, the cutoffs are durable, and evicted
-   * versions are neither returned nor accepted. A cutoff for a new prefix, even a cutoff of 0, also starts labelling that prefix's keys.
+   * versions are neither returned nor accepted. If a prefix is new, the labelling of its keys starts too, even if its cutoff is 0.
    */
   async raise(raised: readonly CacheCut[]): Promise<void> {
     if (this.cuts.higher(raised).length === 0) return;
@@ -190,7 +191,7 @@ export class StoreCaches {
     if (raised.some(({ cutMs }) => cutMs > 0)) await naming;
   }
 
-  /** Runs an update of the file after all previously queued updates have finished. */
+  /** Runs an update of `caches.json` after all previously queued updates have finished. */
   #serially(change: () => Promise<void>): Promise<void> {
     const result = this.#changing.then(() => (this.#stop.signal.aborted ? undefined : change()));
     this.#changing = result.catch(() => undefined);
@@ -205,7 +206,7 @@ export class StoreCaches {
   #nameKeys(): Promise<void> {
     this.#naming ??= this.#nameMissing()
       .catch((error: unknown) => {
-        const message = `failed to scan for the existing keys of a new cache, will retry: ${errorMessageOf(error)}`;
+        const message = `failed to scan for the existing keys of a new cache; the scan will be retried: ${errorMessageOf(error)}`;
         this.#observer.log('warn', 'caches.not-known', message);
       })
       .finally(() => (this.#naming = undefined));
@@ -259,8 +260,8 @@ export class StoreCaches {
   }
 
   /**
-   * Removes the slots of evicted versions, and measures the remaining size of the caches within `partitions`. Ages are relative to `atMs`,
-   * a time that all members share, since this node's clock may be wrong.
+   * Removes the slots of evicted versions, and measures the remaining size of the caches within `partitions`. This node's clock may be
+   * wrong, so ages are relative to `atMs`, a time that all members share.
    */
   measure(
     prefixes: readonly string[],
@@ -345,7 +346,7 @@ export class StoreCaches {
   async #forgetGone(counted: ReadonlySet<number>): Promise<void> {
     const { index } = this.#open;
     if (index.cuts.latestMs < 0) return;
-    /** The timestamps of evicted versions that may be large values, by token. The pages of those values are removed below. */
+    /** The timestamps of evicted versions that may be large values, by token. The B+tree pages of those values are removed below. */
     const trees = new Map<string, number>();
     await this.#visitAll((table, slot, partition) => {
       if (!index.isGoneAt(table, slot)) return false;
@@ -363,8 +364,8 @@ export class StoreCaches {
   }
 
   /**
-   * Calls `visit` with the cache, timestamp and size of each cached value in `partitions`. The pages of a large value are reported in
-   * additional calls.
+   * Calls `visit` with the cache, timestamp and size of each cached value in `partitions`. The size of a large value's B+tree pages is
+   * reported in an additional call.
    */
   async #visitCached(
     partitions: ReadonlySet<number>,

@@ -2,7 +2,8 @@
  * Raises the tombstone floors of partitions, and purges the versions below them.
  *
  * A partition's tombstone floor is its GC watermark: all replicas were in sync up to that timestamp. A version is collectable if it is a
- * tombstone below the floor, or a value that had expired by then. To purge ("forget") a version is to remove it from the index.
+ * tombstone below the floor, or a value whose expiry time the floor has passed. To purge ("forget") a version is to remove it from the
+ * index.
  *
  * The order of these steps makes a raise crash-safe:
  *
@@ -12,9 +13,9 @@
  *    deleted.
  * 4. Collectable versions are purged.
  *
- * One raise runs at a time. After a crash, the node purges collectable versions at start-up, before it serves any request. Checkpoint
- * format 2 lacks expiry times, so versions loaded from such a checkpoint are purged in the background if their expiry must be read from the
- * log.
+ * One raise runs at a time. After a crash, the node purges collectable versions at start-up, before it serves any request. The exception is
+ * expired values from a checkpoint of format 2. That format has no expiry times. The times must be read from the log, so those values are
+ * purged in the background.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -156,7 +157,9 @@ class FloorSweep {
     return this.#expiredKeys;
   }
 
-  /** Purges the versions that the index alone shows to be collectable, without disk reads. Runs at start-up, before the first request. */
+  /**
+   * Purges the collectable versions that can be identified from the index, without disk reads. Runs at start-up, before the first request.
+   */
   async sweepKnown(): Promise<SweepResult> {
     const signal = new AbortController().signal;
     return await this.#sweep(this.#index.own.tables.keys(), { readsExpiries: false, signal });
@@ -212,7 +215,7 @@ class FloorSweep {
       const wallMs = table.wallMsAt(slot);
       if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
         this.#walk.countRead();
-        // Loads the expiry into the slot. If the record is unreadable, it is marked as corrupt, and must be repaired before it is purged.
+        // Loads the expiry into the slot. An unreadable record is marked as corrupt, and cannot be purged until it has been repaired.
         this.#index.expiryOf(this.#index.own, table, slot);
       }
       const version = {

@@ -2,8 +2,8 @@
  * A zone map for an index table. For each block of 64 slots, it stores two bounds: the latest timestamp, and the lowest tombstone GC
  * watermark ("floor") at which any version in the block can be purged.
  *
- * The first bound lets a Merkle hash up to a given time visit only the blocks with later versions. The second lets tombstone GC visit only
- * the blocks with purgeable tombstones or expired values.
+ * The first bound speeds up Merkle hashes that exclude versions after a given time: only the blocks with such versions are visited. The
+ * second bound lets tombstone GC visit only the blocks with purgeable tombstones or expired values.
  *
  * The bounds are conservative: removing an entry from a block does not tighten them. They are recomputed when a search of the block finds
  * nothing.
@@ -13,7 +13,10 @@ import { collectableFromMs, slotWords, wallMsIn } from './index-slot.ts';
 
 export const blockSlots = 64;
 
-/** The bounds of one table. In all methods, `words` is the table's array, and positions are slot numbers rather than word offsets. */
+/**
+ * The bounds for one index table. In all methods, `words` is the table's array of 32-bit words, and positions are slot numbers rather than
+ * word offsets.
+ */
 export class BlockTimes {
   /** Two numbers per block: the latest timestamp, and the lowest floor at which a version can be purged. */
   readonly #times: Float64Array;

@@ -39,7 +39,7 @@ class Branch {
   readonly ordinal: number;
   name = noName;
   slots = 0;
-  /** The number of slots that are not tombstones. `lastingValues` counts the subset that has no expiry. */
+  /** `values` is the number of slots that are not tombstones. `lastingValues` is how many of those have no expiry. */
   values = 0;
   lastingValues = 0;
   /** An upper bound on the expiry times of the branch's values. */
@@ -56,8 +56,8 @@ class Branch {
 
 export class BranchTable implements SlotTally {
   /**
-   * While true, ordinals are not reused. It is set during a checkpoint, which writes the branch names last, so the names must still match
-   * the slots that were written earlier.
+   * While true, ordinals are not reused. It is set during a checkpoint. A checkpoint writes the branch names after the slots, and the names
+   * must still match the ordinals in those slots.
    */
   keepsNames = false;
   readonly #byOrdinal: Branch[] = [new Branch(unknownBranch), new Branch(noBranch), new Branch(tagBranch)];
@@ -83,7 +83,7 @@ export class BranchTable implements SlotTally {
     return true;
   }
 
-  /** The branch ordinal for a key. Unless it is stored in a slot, the next call may reuse it for another branch. */
+  /** The branch ordinal for a key. The caller must store the ordinal in a slot, or the next call may reuse it for another branch. */
   ordinalOf(key: KeyBytes): number {
     if (isTag(key)) return tagBranch;
     const length = branchLength(key);

@@ -155,14 +155,20 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
   };
 }
 
-/** The word offset of a token's home slot, where probing starts. It is the 32 bits after the partition bits, scaled to the capacity. */
+/**
+ * The word offset of a token's home slot, where probing starts. The slot is chosen by scaling the token's 32 bits after the partition bits
+ * to the table's capacity.
+ */
 export function homeOf(high: number, low: number, partitionBits: number, capacity: number): number {
-  // Two shifts, since a single shift by 32 would do nothing.
+  // Shifts `low` in two steps, since a single shift by 32 would do nothing.
   const fraction = ((high << partitionBits) | ((low >>> (31 - partitionBits)) >>> 1)) >>> 0;
   return Math.floor(fraction * (capacity / 0x1_0000_0000)) * slotWords;
 }
 
-/** The number of slots to probe linearly before switching to binary search. Evenly distributed tokens lie this close to their home slot. */
+/**
+ * The number of slots to probe linearly before switching to binary search. If tokens are evenly distributed, they lie within this distance
+ * of their home slots.
+ */
 const nearbySlots = 16;
 
 /**
@@ -318,8 +324,8 @@ export interface SlotRange {
 }
 
 /**
- * Adds intact versions to the Merkle hash `sum`, starting at position `at`, up to the range's last token and timestamp. If the budget runs
- * out, stops at the next token boundary and returns that position. Otherwise returns -1.
+ * Adds intact versions to the Merkle hash `sum`, from position `at` to the token `range.last`. Versions later than `range.upToMs` are
+ * skipped. If the budget runs out, stops at the next token boundary and returns that position. Otherwise returns -1.
  */
 export function addSlotRange(words: Uint32Array, at: number, sum: RunningSum, range: SlotRange): number {
   const { budget, upToMs, last } = range;

@@ -2,8 +2,9 @@
  * The index of one partition, or of the hints for one target node. It maps a token (key hash) to the newest version of the key. Each slot
  * stores the version's location in the log, and the fields needed for merges, digests and the Merkle tree.
  *
- * The table uses ordered linear probing (Amble & Knuth, "Ordered hash tables", 1974) in one typed array, outside the JavaScript heap. The
- * *home* slot of a token is its position in the partition scaled to the capacity, so home slots increase with tokens. Invariants:
+ * The table uses ordered linear probing (Amble & Knuth, "Ordered hash tables", 1974) in one typed array, outside the JavaScript heap. A
+ * token's *home* slot is found by scaling the token's position in the partition to the table's capacity. So a larger token never has an
+ * earlier home slot. Invariants:
  *
  * - Occupied slots hold tokens in ascending order.
  * - No entry is before its home slot.
@@ -52,12 +53,15 @@ export type { SlotEntry } from './index-slot.ts';
 
 /** The load factor above which a table grows. In a fuller table, runs of occupied slots quickly get long, which slows down inserts. */
 const loadMax = 0.85;
-/** A small growth factor causes more copying, but limits memory to 40 / 0.85 × 1.1 = 52 bytes per key. */
+/**
+ * The factor by which a table grows. A small factor causes more copying, but limits memory to 52 bytes per key (40 bytes per slot /
+ * `loadMax` × 1.1).
+ */
 const growthFactor = 1.1;
 /**
  * The maximum distance of an entry from its home slot before the table is enlarged. Evenly distributed tokens stay within 64 slots at any
- * allowed load factor. A larger distance means that tokens are skewed, because a transfer in token order has filled one end of the table,
- * or handoff has drained one end. A skewed table is enlarged to at most `homesPerKeyMax` home slots per key.
+ * allowed load factor. A larger distance means that the tokens are skewed. That happens when a transfer in token order has filled one end
+ * of the table, or when handoff has drained one end. A skewed table is enlarged to at most `homesPerKeyMax` home slots per key.
  */
 const displacementMax = 64;
 const homesPerKeyMax = 8;
@@ -68,8 +72,8 @@ const noWords = new Uint32Array(0);
 const newSlot = new Uint32Array(slotWords);
 
 /**
- * One index table. Slot numbers stay valid until the next `insert`, `removeAt` or `loadSorted`. They are not affected by `replace`,
- * `relocate` or `markDamaged`.
+ * One index table. Slot numbers stay valid until the next `insert`, `removeAt` or `loadSorted`. Calls of `replace`, `relocate` and
+ * `markDamaged` do not change them.
  */
 export class PartitionIndex {
   readonly #partitionBits: number;
@@ -88,7 +92,7 @@ export class PartitionIndex {
 
   /**
    * All tokens in the table share their upper `partitionBits` bits (0 to 16). `phase`, from 0 to 1, staggers the sizes at which tables
-   * grow. All partitions fill at the same rate, and growing all their tables at the same moment would stall the event loop.
+   * grow. Without it, all tables would grow at the same moment and stall the event loop, because all partitions fill at the same rate.
    */
   constructor(options: {
     readonly partitionBits: number;

@@ -58,7 +58,7 @@ interface Walked {
   readonly seen: number;
 }
 
-/** Walks a range from its start, for at most one event-loop tick's budget of slots. */
+/** Walks a range from its start. Visits only as many slots as the budget of one event-loop tick allows. */
 function walk(
   table: PartitionIndex,
   range: TokenRange,
