@@ -1,9 +1,9 @@
 /**
  * Time bounds that atomic updates use to set and check expiry times, so that a lease has only one holder despite clock skew.
  *
- * A TTL starts at a time that a majority of the nodes' clocks has not yet passed. A value has expired once a majority of the clocks has
- * passed its expiry time. The two majorities have a clock in common, and on that clock the whole TTL has elapsed. The bounds correspond to
- * Spanner's TrueTime interval (Corbett et al. 2012), with the median of the cluster's clocks in place of true time.
+ * A TTL starts at a timestamp that a majority of the nodes' clocks has not yet passed. A value has expired once a majority of the clocks
+ * has passed its expiry time. The two majorities have a clock in common, and on that clock the whole TTL has elapsed. The bounds correspond
+ * to Spanner's TrueTime interval (Corbett et al. 2012), with the median of the cluster's clocks in place of true time.
  *
  * Reads and writes that bypass consensus use only the local clock. `replica/peers/majority-clock.ts` collects the clock readings.
  */
@@ -28,7 +28,10 @@ export interface ClockReading {
   readonly mostMs: number;
 }
 
-/** Computes the bounds from `readings`, in a cluster with `clocks` clocks. The bounds are infinite without a majority of readings. */
+/**
+ * Computes the bounds from `readings`, in a cluster with `clocks` clocks. The bounds are infinite unless a majority of the clocks have a
+ * reading.
+ */
 export function majorityBounds(readings: readonly ClockReading[], clocks: number): ClockReading {
   const majority = Math.floor(clocks / 2) + 1;
   if (readings.length < majority) return { leastMs: -Infinity, mostMs: Infinity };

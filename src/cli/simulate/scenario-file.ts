@@ -1,6 +1,6 @@
 /**
  * A scenario file stores the seed and the plan (cluster, workload and faults) of one simulated run as JSON. It can be edited and rerun, and
- * stays valid even if a later release generates a different plan from the same seed.
+ * it still reproduces the same plan if a later release derives a different one from the seed.
  *
  * Validation is as strict as for `nodes.json`, because a misspelt fault would otherwise be silently ignored. Fields that older files lack
  * are optional. Fault kinds that a file omits are disabled.
@@ -64,7 +64,7 @@ const durabilitySchema = z.discriminatedUnion(
 const scenarioNames = scenarios.map(({ name }) => name).toSorted();
 
 const planSchema = object({
-  // Older files lack this field, because they predate all scenarios except the default.
+  // Older files lack this field. They were written when only the default scenario existed.
   scenario: z
     .enum(scenarioNames, { error: `must be one of ${scenarioNames.join(', ')}` })
     .default('durable-writes'),
@@ -180,7 +180,7 @@ function contradictionsOf(plan: SwarmPlan): string[] {
       workload.putPerMillion + workload.deletePerMillion > 1_000_000,
       'plan.workload.putPerMillion + deletePerMillion must be at most 1000000',
     ],
-    [plan.mixedKeys === 1, 'plan.mixedKeys is 1, but transactions need two keys'],
+    [plan.mixedKeys === 1, 'plan.mixedKeys is 1, but transactions need at least two keys'],
     [workload.valueBytesMin > workload.valueBytesMax, 'plan.workload.valueBytesMin is above valueBytesMax'],
     [
       conditions.delayMicrosMin > conditions.delayMicrosMax,
@@ -198,7 +198,7 @@ function contradictionsOf(plan: SwarmPlan): string[] {
     ],
     [
       durability.mode !== 'always' && (faults.diskErrors || faults.readErrors || faults.fullDisks),
-      `plan.durability ${durability.mode} guarantees nothing on disks that fail: ` +
+      `plan.durability.mode is "${durability.mode}", which guarantees nothing on disks that fail: ` +
         'disable diskErrors, readErrors and fullDisks',
     ],
     [disk.syncMicrosMin > disk.syncMicrosMax, 'plan.disk.syncMicrosMin is above syncMicrosMax'],

@@ -1,12 +1,15 @@
-/** Recognizes the record that stores a key group (replica/groups/group-tree.ts). */
+/** Recognises the record that stores a key group: a set of keys kept together in one B+tree (replica/groups/group-tree.ts). */
 
 import type { StoredRecord } from '../record/record.ts';
 import { possibleRecords } from '../record/write-intent.ts';
 
-/** The content type that distinguishes a group from a value stored under the same key before groups were enabled. */
+/**
+ * The content type of a key group's record. It distinguishes the group from an ordinary value that was stored under the same key before
+ * groups were enabled.
+ */
 export const groupType = 'application/vnd.mini-dynamo.group';
 
-/** Whether a record holds the keys of a group. A write intent does if its before or after image does. */
+/** Whether a record stores a key group. For a transaction's write intent, both the old and the new value are checked. */
 export function holdsGroup(record: StoredRecord): boolean {
   return possibleRecords(record).some((each) => each.isTree && each.hasContentType(groupType));
 }

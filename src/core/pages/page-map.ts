@@ -1,8 +1,8 @@
 /**
  * A map whose keys are the names (ids) of B+tree pages.
  *
- * V8 interns every string that is used as a `Map` key, in the old generation, which made page lookups a large part of an update of a tree.
- * So this map is keyed by a small integer hash of the name, and chains the names that collide.
+ * With string keys, lookups were a large part of the cost of a tree update, because V8 interns each `Map` key in the old generation of its
+ * heap. So this map is keyed by a small integer hash of the name, and resolves collisions by chaining.
  */
 
 import { equalBytes } from '../bytes.ts';
@@ -15,7 +15,10 @@ interface Link<Value> {
   next: Link<Value> | undefined;
 }
 
-/** Names are unique only within one tree, so a map with pages of several trees must be given `tree`. Stored names must not be modified. */
+/**
+ * Page names are unique only within one tree, so pass `tree` if the map holds pages of several trees. The caller must not modify a name
+ * after inserting it.
+ */
 export class PageMap<Value> {
   readonly #chains = new Map<number, Link<Value>>();
   #size = 0;
@@ -43,7 +46,7 @@ export class PageMap<Value> {
     }
   }
 
-  /** The values in insertion order, except for those whose names collide. */
+  /** Returns the values in insertion order, except that hash collisions may reorder them. */
   values(): Value[] {
     const values: Value[] = [];
     for (const first of this.#chains.values())
@@ -59,7 +62,7 @@ function find<Value>(first: Link<Value> | undefined, name: PageName, tree: strin
   return link;
 }
 
-/** FNV-1a, cut to 30 bits so that V8 stores the result without allocating. */
+/** The FNV-1a hash, reduced to 30 bits so that V8 can store it without a heap allocation. */
 function hashOf(name: PageName): number {
   let hash = 0x811c_9dc5 | 0;
   for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ (name[at] ?? 0), 0x0100_0193);

@@ -1,5 +1,5 @@
 /**
- * The name (id) of a B+tree page: the id of the version that wrote it, and a sequence number.
+ * The name (id) of a B+tree page: the version id of the write that created the page, and a sequence number.
  *
  *   0  u48  wall milliseconds
  *   6  u16  counter
@@ -26,7 +26,7 @@ const pagesMax = 0x1_0000;
 
 const encoder = new TextEncoder();
 
-/** The name prefix that all pages written by a version share. */
+/** The name prefix shared by all pages of one write, derived from its version id. */
 export function versionName({ wallMs, counter, actor }: Dot): Uint8Array {
   const name = new Uint8Array(versionNameBytes);
   writeUint48(name, 0, wallMs);
@@ -35,7 +35,7 @@ export function versionName({ wallMs, counter, actor }: Dot): Uint8Array {
   return name;
 }
 
-/** Whether the page name at offset `at` was written by a version at or after the given time. */
+/** Whether the page name at offset `at` has a timestamp at or after the given time. */
 export function isNamedFrom(bytes: Uint8Array, at: number, { wallMs, counter }: HlcTime): boolean {
   const namedMs = readUint48(bytes, at);
   return namedMs === wallMs ? readUint16(bytes, at + 6) >= counter : namedMs > wallMs;
@@ -46,7 +46,7 @@ export interface NewPage {
   readonly bytes: Uint8Array;
 }
 
-/** The pages that one version adds. Children come before their parents. */
+/** The pages that one write adds to a tree. Children come before their parents. */
 export class NewPages {
   readonly pages: NewPage[] = [];
   readonly #version: Uint8Array;

@@ -1,9 +1,9 @@
 /**
  * A counted, copy-on-write B+tree. Entries are ordered by key, or by position alone.
  *
- * An edit returns a new tree that shares all untouched pages, so earlier trees stay valid. New pages are assigned their names (ids) when a
- * version is written (`write`). Each branch (child pointer) stores the number of entries in its subtree, so entries can be looked up by
- * position and ranked.
+ * An edit returns a new tree that shares all untouched pages, so earlier trees stay valid. New pages receive their names (ids) when the
+ * tree is stored (`write`). Each branch (child pointer) stores the number of entries in its subtree, which allows lookups by position and
+ * rank queries.
  *
  * Simplification: a small page is merged with one neighbour; entries are not otherwise rebalanced between pages.
  */
@@ -61,10 +61,10 @@ export class MissingPages extends Error {
   }
 }
 
-/** Maximum number of missing pages that one read reports. It is limited because all of them must fit in memory for the retry. */
+/** Maximum number of missing pages that one read reports. The limit ensures that they all fit in memory for the retry. */
 const missingMax = 1_024;
 
-/** The default page sizes. An edit writes one page per tree level, and together these add up to about one disk block. */
+/** The default page size limits. An edit writes one page per tree level, which adds up to about one disk block. */
 export const pageLimits: PageLimits = { pageBytesMax: 1_024, inlineBytesMax: 256, rootBytesMax: 8_192 };
 
 const noBytes = new Uint8Array(0);
@@ -76,7 +76,7 @@ export interface KeyEdit {
   readonly entry?: Entry | undefined;
 }
 
-/** The nested trees of an entry. */
+/** The trees nested in an entry, and the opaque header stored with them. */
 export interface EntryTrees {
   readonly head: Uint8Array;
   readonly trees: readonly PageTree[];
@@ -88,7 +88,7 @@ interface EditedPages {
   readonly growsAt: GrowsAt;
 }
 
-/** Whether a page is the first or the last of its level. */
+/** Whether a page is the leftmost or the rightmost at its depth in the tree. */
 interface Edges {
   readonly isFirst: boolean;
   readonly isLast: boolean;
@@ -294,8 +294,8 @@ export class PageTree {
   }
 
   /**
-   * Prepares this tree to be stored in a value. `home` is that value's current tree, or undefined for a new value. If this tree's pages
-   * belong to a different value, all of them are copied.
+   * Prepares this tree to be stored as the value of a key. `home` is the key's current tree, or undefined for a new key. If this tree's
+   * pages belong to a different key, all of them are copied.
    */
   within(home: PageTree | undefined): PageTree {
     const source = home === undefined ? noPages : home.#source;
@@ -485,7 +485,7 @@ interface PositionRange {
   readonly end: number;
 }
 
-/** Collects the names of missing pages, so that all of them can be fetched at once. */
+/** Collects the names of missing pages, so that they can be fetched in one batch. */
 class MissingNames {
   /** Undefined until a page is missing, which is rare. */
   #names: PageMap<PageName> | undefined;

@@ -3,15 +3,15 @@
  *
  *   page    0  u8  kind: 0 leaf, 1 inner, 2 large value, 3 nested trees of an entry
  *           1      entries, branches, the value, or the trees
- *   entry      key length, key, (length of the value) × 4 + 1 if the value has its own page + 2 if it expires,
- *              u48 expiry if it has one, the value, or the name of its page and the number of pages in that subtree
- *   branch     name of the child, (entries in its subtree) × 4 + 1 if any expires + 2 if all do, pages in its subtree,
+ *   entry      key length, key, value length × 4 + flags (1: the value has its own page; 2: the entry expires),
+ *              u48 expiry if flagged, then either the inline value, or the name of the value's page and its page count
+ *   branch     name of the child, entries in its subtree × 4 + flags (1: some expire; 2: all expire), pages in its subtree,
  *              u48 earliest and u48 latest expiry if flagged, key length, key
- *   trees      length of the caller's header, that header, and for each tree the length of its root page and that page
+ *   trees      header length, opaque header, then for each tree: root page length, root page
  *
  * A branch is an inner page's pointer to a child. A page's name is its id (page-name.ts). Lengths and counts are varints: 7 bits per byte,
- * least significant first, with the top bit set if another byte follows. The key of a branch is the shortest separator that is greater than
- * all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
+ * least significant first, with the top bit set if another byte follows. The key of a branch is the shortest byte string that is greater
+ * than all keys in earlier branches, and not greater than any key in its own subtree (Bayer & Unterauer, "Prefix B-trees", 1977).
  */
 
 import { takeBytes } from '../byte-pool.ts';
@@ -39,7 +39,7 @@ export interface TreesPage {
 export interface Entry {
   /** The sort key; empty in a tree that is ordered by position. */
   readonly key: Uint8Array;
-  /** Nested trees are moved to a page of their own when they are stored, and the value then becomes a `LongValue`. */
+  /** The value. When the entry is stored, nested trees move to a page of their own and are replaced here by a `LongValue`. */
   readonly value: Uint8Array | LongValue | TreesPage;
   /** Expiry time in wall-clock milliseconds; 0 if the entry never expires. */
   readonly expiresAtMs: number;
@@ -106,7 +106,7 @@ export interface PagePart {
   readonly pages: number;
 }
 
-/** The pages that a page refers to. A replica that stores a page must also store these pages. */
+/** The pages that `page` refers to. A replica that stores `page` must also store all of them. */
 export function partsIn(page: Page): PagePart[] {
   switch (page.kind) {
     case 'leaf':
@@ -190,7 +190,7 @@ export function branchBytes(branch: Branch): number {
   return nameBytes + numberBytes(entries * 4) + numberBytes(pages) + expiry + textBytes(key.length);
 }
 
-/** Encodes a page. All pages to which it refers must have names. */
+/** Encodes a page. Every page that it refers to must already have a name. */
 export function encodePage(page: Page): Uint8Array {
   if (page.kind === 'value') {
     const bytes = new Uint8Array(1 + page.value.length);

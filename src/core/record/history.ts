@@ -1,12 +1,12 @@
 /**
- * The history of a consensus version: its most recent ancestors, newest first.
+ * The history of a consensus version (a version written through Paxos): its most recent ancestors, newest first.
  *
  * A coordinator that received no reply to a write uses the history to find out whether the write took effect. Every consensus version is
- * built on the newest version that a prepare quorum holds. So the versions that took effect form a single chain. Once the chain has moved
- * past an attempted write without including it, that write can never take effect.
+ * derived from the newest version in a prepare quorum, so the versions that took effect form a single chain. If the chain has a later
+ * version but lacks the attempted write, that write can never take effect.
  *
- * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. A rewrite is a
- * version that stores an unchanged value under a later ballot.
+ * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. A rewrite is a version
+ * that stores an unchanged value under a later ballot.
  */
 
 import { crc32 } from '../crc32.ts';
@@ -30,8 +30,8 @@ export interface History extends TaggedFields {
   /** True if the list is complete, meaning that its oldest ancestor had no predecessor. */
   readonly isWhole: boolean;
   /**
-   * True if the version is a rewrite: it repeats the value of its newest ancestor under a later ballot, for example after a failed
-   * conditional write. A rewrite is not a new link in the chain, since a client that has seen the ancestor has seen the same value.
+   * True if the version is a rewrite, such as the result of a failed conditional write. It repeats the value of its first ancestor. A
+   * rewrite is not a new link in the chain, since clients see the same value as before.
    */
   readonly repeats: boolean;
 }
@@ -43,8 +43,8 @@ export interface VersionWithHistory extends Dot {
 
 export const ancestorsMax = 8;
 /**
- * Maximum ancestors if the value is a B+tree. Such a value may be a key group that many clients update through all nodes, so more versions
- * can be written before a coordinator checks the outcome of its attempt.
+ * Maximum number of ancestors if the value is a B+tree. Such a value may hold a whole group of keys, which many clients update through all
+ * nodes. So more versions can be written before a coordinator checks the outcome of its attempt.
  */
 export const treeAncestorsMax = 64;
 /** Maximum number of rewrites in a history. More would displace the ancestors that show whether a write took effect. */
@@ -66,9 +66,11 @@ export function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
 }
 
 /**
- * The time at which a client last wrote the key. A rewrite preserves this time, although its ballot is later. Rewrites are produced by
- * recovery rounds, failed conditional writes, aborted transactions, transactions that only read the key, and renewals of cached values. An
- * imported value keeps its original time.
+ * The time at which a client last wrote the key. A rewrite preserves this time, although its ballot is later. An imported value keeps its
+ * original time.
+ *
+ * Rewrites come from recovery rounds, failed conditional writes, aborted transactions, transactions that only read the key, and reads that
+ * protect a cached value from eviction.
  */
 export function writtenOf(version: VersionWithHistory): HlcTime {
   const { history } = version;
@@ -77,7 +79,10 @@ export function writtenOf(version: VersionWithHistory): HlcTime {
   return history.written ?? (history.repeats ? history.ancestors[0] : undefined) ?? version;
 }
 
-/** The times with which a late write is compared (W4, W5 in docs/internals/consensus.md). */
+/**
+ * A key's write times, which decide whether a delayed write (a replayed hint) still takes effect. See rules W4 and W5 in
+ * docs/internals/consensus.md.
+ */
 export interface WriteTimes extends Pick<TaggedFields, 'valueWritten'> {
   readonly written: HlcTime;
 }
@@ -130,7 +135,7 @@ function partsOf(history: History | undefined): Record<'repetitions' | 'chain', 
   return { repetitions: ancestors.filter((dot) => !isInChain(dot)), chain: ancestors.filter(isInChain) };
 }
 
-/** A version's immediate predecessor, which it was built on or rewrites; undefined if there is none. */
+/** Returns the base of a version: its immediate predecessor, or undefined if it has none. */
 export function baseOf({ history }: VersionWithHistory): Ancestor | undefined {
   const { repetitions, chain } = partsOf(history);
   return repetitions[0] ?? chain[0];
@@ -143,7 +148,7 @@ export function isUpToBase(held: Dot, base: Ancestor | undefined): boolean {
   return order < 0 || (order === 0 && isNamed(ancestorOf(held), base));
 }
 
-/** Whether the value comes from a plain (non-consensus) write, and has at most been rewritten since. */
+/** Whether the value comes from a plain (non-consensus) write. Later rewrites of the value are ignored. */
 export function isPlainValue({ history }: VersionWithHistory): boolean {
   return (
     history === undefined || (history.repeats && !history.isWhole && partsOf(history).chain.length === 1)
@@ -156,7 +161,7 @@ export function valueTime(held: VersionWithHistory): HlcTime {
   return first ?? held;
 }
 
-/** Whether `dot` identifies `held` itself, or an earlier version whose value `held` only rewrites. */
+/** Whether `dot` identifies `held`, or an earlier version of which `held` is a rewrite. */
 export function isValueOf(held: VersionWithHistory, dot: Dot): boolean {
   if (compareDots(held, dot) === 0) return true;
   if (held.history?.repeats !== true) return false;

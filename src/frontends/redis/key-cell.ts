@@ -43,13 +43,13 @@ export interface OperationOfCells {
   nextSeed?(): number;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
-  /** Whether any client is running `MONITOR`, so that the commands called by scripts must be reported. */
+  /** Whether any client is running `MONITOR`. If so, commands that scripts call must be reported. */
   readonly isWatched?: boolean;
   /** The operation's key group; absent in a single-key operation. */
   readonly group?: GroupInOperation | undefined;
   /** Whether this is a dry run, which only finds out whether the operation would change anything. */
   readonly isTrial?: boolean;
-  /** A cache of the last decoded value. It is set only for read-only commands, since they can safely share a value. */
+  /** A cache of the last decoded value. It is set only for read-only commands, which can safely share the decoded object. */
   readonly lastRead?: LastRead | undefined;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
@@ -64,7 +64,7 @@ export interface KeyQuery {
   readonly count: number;
 }
 
-/** A page of key names in a database, and the cursor of the next page. */
+/** One page of a key listing, and the cursor of the next page. */
 export interface KeyListing {
   readonly keys: readonly Uint8Array[];
   readonly cursor: string;
@@ -81,7 +81,7 @@ export interface GroupInOperation {
   readonly server: { readonly database: Database; readonly scanPlaces: ScanPlaces };
   /** The key of the record that stores the group. */
   readonly name: Uint8Array;
-  /** Returns a sorted page of the group's stored key names. If more keys may follow, `last` is the key at which to continue. */
+  /** Lists the group's stored key names in order, one page at a time. If more keys may follow, pass `last` as `after` to continue. */
   readonly keysAfter: (
     after: Uint8Array | undefined,
     limit: number,
@@ -106,7 +106,7 @@ export class KeyCell {
   readonly name: Buffer;
   /** The index of the key's database. */
   readonly database: number;
-  /** The Redis names of the keyspace events that commands have raised for this key so far. */
+  /** The keyspace notification events, such as `del`, that commands have raised for this key so far. */
   readonly events: string[] = [];
   readonly #held: HeldValue | undefined;
   /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
@@ -205,7 +205,7 @@ export class KeyCell {
     checkFieldExpiry({ storesFieldExpiries: this.operation.storesFieldExpiries === true });
   }
 
-  /** The id (dot) of the version that the operation read; undefined if the key was missing. */
+  /** The id of the version that the operation read; undefined if the key was missing. */
   get dot(): Dot | undefined {
     return this.#held?.dot;
   }
@@ -273,7 +273,10 @@ export class KeyCell {
     this.#expiresAtMs = expiresAtMs;
   }
 
-  /** Deletes the key. This is a change even if the key appears to be absent, because an earlier, timed-out write may still arrive. */
+  /**
+   * Deletes the key. This counts as a change even if the key is absent, because the delete must override any earlier write that is still in
+   * flight.
+   */
   delete(): void {
     this.#changes++;
     this.#isRead = true;
@@ -282,8 +285,8 @@ export class KeyCell {
   }
 
   /**
-   * Runs one command on this cell. If the command changes the key without raising a keyspace event, raises `event` for it. An empty `event`
-   * disables this.
+   * Runs one command on this cell. If the command changes the key but raises no keyspace event, `event` is raised by default. Pass an empty
+   * `event` for no default.
    */
   during<Result>(
     event: string,

@@ -1,6 +1,9 @@
 /**
- * Applies a batch of updates, in order, to the base versions of their records (P2). The result is the next version of each record, and the
- * outcome that each client gets once those versions are chosen. A record's base is its newest version at the start of the round.
+ * Computes what a Paxos round proposes, by applying a batch of updates in order. The result is the next version of each record, and the
+ * outcome to report to each client once those versions are chosen.
+ *
+ * A record's base is its newest version at the start of the round. A dot is a version id. An update function computes an update's writes
+ * from the current values. Rule ids refer to docs/internals/consensus.md; this file implements P2 and P4.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -23,17 +26,17 @@ import type { NamedKey, Outcome, PendingUpdate } from './pending-update.ts';
 export interface Part {
   readonly key: NamedKey;
   readonly promised: Promised;
-  /** The pages of the base, if it is a tree. */
+  /** The pages of the base, if its value is a B+tree. */
   readonly pages: TreePages | undefined;
 }
 
 /** A record after all updates of the round. */
 export interface DecidedPart {
   readonly part: Part;
-  /** Whether the record differs from its base in anything but its dot (version id). */
+  /** Whether the record differs from its base, ignoring the dot. */
   readonly isChanged: boolean;
   readonly record: StoredRecord;
-  /** Pages that the record adds to its tree. */
+  /** The new pages of the record's B+tree. */
   readonly added: readonly RunPage[];
 }
 
@@ -44,41 +47,43 @@ export interface DecidedChange {
   readonly changed: readonly NamedKey[];
 }
 
-/** The leading updates of a batch, as many as fit in one round, and their records. */
+/** The updates that fit in one round (a prefix of the batch), and the records that they use. */
 export interface Decided {
   readonly changes: readonly DecidedChange[];
   readonly parts: readonly DecidedPart[];
   /**
-   * Whether this is a transaction: it uses several records and changes at least one, so it must commit through a ledger (the key that
-   * stores transaction records).
+   * Whether the round is a transaction, meaning that it uses several records and changes at least one. It then needs a two-phase commit.
    */
   readonly isTransaction: boolean;
 }
 
 export interface Deciding {
   readonly nodeContext: Pick<NodeContext, 'clock' | 'checksum' | 'placement' | 'config' | 'nodeClock'>;
-  /** All records of the updates. */
+  /** All records that the updates use. */
   readonly parts: readonly Part[];
-  /** The ballot of the round. It is the dot of the last update; the earlier updates get the preceding dots. */
+  /** The ballot of the round, which is also the dot of the last update. Earlier updates get the dots just below it. */
   readonly dot: Dot;
-  /** The accept quorum, as reported to clients. */
+  /** The size of the accept quorum, which is reported to clients. */
   readonly required: number;
-  /** Called repeatedly during a slow change function. */
+  /** Called repeatedly while a slow update function runs, to extend the timeouts of waiting updates. */
   readonly onLong: () => void;
 }
 
-/** A change function that runs this long extends the timeouts of the updates queued after it. */
+/** An update function that runs for at least this long counts as slow (see `onLong`). */
 const longMsMin = 5;
 
-/** After this time a change function continues in a new round, whose prepare shows whether another node has changed the records. */
+/**
+ * After this time, a slow update function continues in a new round. The new prepare phase reveals whether another node has changed the
+ * records.
+ */
 const roundMsMax = 200;
 
 /** A round writes at most this many times the maximum value size. */
 const valuesPerRound = 4;
 
 /**
- * Applies as many updates as fit in one round, and fetches pages that this node lacks. An update that is too large even alone fails.
- * Returns undefined if a page is unavailable, and `unfinished` if the first update needs more time.
+ * Applies as many updates as fit in one round, fetching any B+tree pages that this node lacks. An update fails if it is too large for a
+ * round of its own. Returns undefined if a page is unavailable, and `unfinished` if the first update needs more time.
  */
 export async function decide(
   changes: readonly PendingUpdate[],
@@ -107,7 +112,7 @@ export async function decide(
       if (problem === undefined && (count === 1 || fitsOneMessage(decided, config.valueBytesMax)))
         return decided;
     } catch (error) {
-      // The updates write more pages than one version can reference.
+      // The updates write more B+tree pages than a single version may add.
       if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
       problem = refusalOf(error);
     }
@@ -148,7 +153,8 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
     }
     if (outcome === undefined || change.wanted.length > 0) continue;
     if (outcome === 'unfinished') {
-      // A slow change function can resume only from stored versions, so it goes first in the next round.
+      // A slow update function can resume only if its inputs are stored versions, not results of earlier updates in this batch. So it runs
+      // first in the next round.
       if (decided.length > 0) break;
       return outcome;
     }
@@ -160,13 +166,13 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
 
 function stateOf(states: States, name: string): KeyState {
   const state = states.get(name);
-  if (state === undefined) throw new Error('a round lacks a record of one of its updates');
+  if (state === undefined) throw new Error('expected the round to include every record that its updates use');
   return state;
 }
 
 /**
- * Deduplicates retries (P4): returns the update's outcome if an earlier attempt was, or may have been, applied. That attempt may belong to
- * this request or to an earlier one.
+ * Deduplicates retries (P4). Returns the update's outcome if an earlier attempt was, or may have been, applied. This covers both earlier
+ * rounds of this request and earlier requests that it retries.
  */
 function earlierOutcome(change: PendingUpdate, states: States): Outcome | undefined {
   let isForgotten = false;
@@ -194,23 +200,23 @@ function fateIn({ newest, floorMs, cutoffMs = 0 }: Promised, attempt: Dot): Fate
 function fateOfRetry(attempt: Dot, promised: Promised, { purpose }: PendingUpdate): Fate {
   const { newest, isUnreadable } = promised;
   const isPlain = purpose === 'plain write';
-  // A plain write replaces an unreadable value, even if that value is its own earlier attempt.
+  // A plain (last-write-wins) write always replaces an unreadable value, even if that value came from its own earlier attempt.
   if (isUnreadable === true) return isPlain ? 'never' : 'unknown';
   const fate = fateIn(promised, attempt);
-  // Plain writes may overwrite each other without a trace. So the attempt can count as applied and then overwritten.
+  // Plain writes overwrite each other without leaving a history. So the attempt can be treated as applied and then overwritten.
   const isOverwritten = isPlain && fate === 'unknown' && newest !== undefined && isPlainValue(newest);
   return isOverwritten ? 'took-effect' : fate;
 }
 
 /**
- * The outcome when the key's version history no longer reaches back to an earlier attempt (P4). It lists no attempts, because another retry
- * could not find them either.
+ * The outcome when an earlier attempt is older than the key's version history (P4). It lists no attempts, because another retry could not
+ * determine their outcome either.
  */
 const forgotten: Outcome = {
   kind: 'unknown',
   code: 'QUORUM_NOT_MET',
   attempts: [],
-  message: 'an earlier attempt is too old to be found in the history of the key; it may have taken effect',
+  message: 'an earlier attempt may have taken effect; the version history of the key is too short to tell',
 };
 
 interface Applying {
@@ -221,7 +227,7 @@ interface Applying {
   readonly changed: NamedKey[];
 }
 
-/** Runs one change function and applies its result. Returns undefined if the function asked for more records. */
+/** Runs one update function and applies its result. Returns undefined if the function needs records that are not in this round. */
 function apply(
   change: PendingUpdate,
   { states, time, dot, changed }: Applying,
@@ -269,7 +275,9 @@ function apply(
   return { kind: 'done', answer, dot: only === undefined ? dot : only.dot, acknowledged: required, required };
 }
 
-/** An identifier for the stored values of these records. It stays the same when a round rewrites the values unchanged. */
+/**
+ * Returns a fingerprint of the stored values of these records. It does not change when a round stores the same values under a new ballot.
+ */
 function versionOf(states: readonly KeyState[], nowMs: number): string {
   const names = states.map(({ promised: { newest } }) =>
     newest === undefined || readsAsDeleted(newest, nowMs) ? 0 : historyAfter(newest, true).ancestors[0],
@@ -277,7 +285,10 @@ function versionOf(states: readonly KeyState[], nowMs: number): string {
   return JSON.stringify(names);
 }
 
-/** An unreadable value allows only blind writes: a delete, or a put that the change function also makes on an absent key. */
+/**
+ * Throws unless the update is a blind write, the only kind allowed on an unreadable value. A delete is blind. A put is blind if the update
+ * function also returns a put when the key is absent.
+ */
 function checkBlind([made]: readonly KeyChange[], [madeOnNothing]: readonly KeyChange[]): void {
   const [kind, onNothing] = [made?.change.kind, madeOnNothing?.change.kind];
   if (kind !== 'delete' && !(kind === 'put' && onNothing === 'put')) throw unreadable();
@@ -292,9 +303,10 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
   const parts = used.map((part): DecidedPart => {
     const state = stateOf(states, part.key.name);
     const { isChanged } = state;
-    // In an intent's after image, a changed value keeps the dot of its update. Every other version gets the round's ballot.
+    // In a transaction, a changed value keeps the dot of its update. Every other version gets the round's ballot as its dot.
     const own = (isTransaction && isChanged && state.dot) || dot;
-    // An unchanged value is still reported under its former dot, unless its base was itself a rewrite.
+    // Clients get the base's dot for an unchanged value. If the base is itself a rewrite (the same value under a later ballot), they get
+    // this round's ballot instead.
     const keepsName = isTransaction || (!isChanged && part.promised.newest?.history?.repeats !== true);
     if (!keepsName && state.dot !== undefined) rename(changes, state.dot, dot);
     const transaction = isChanged && changed > 1 ? dot : undefined;
@@ -304,7 +316,7 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
   return { changes, parts, isTransaction };
 }
 
-/** Replaces the dot `last` in the outcomes by the dot under which the round stores that version. */
+/** Replaces `last` in the outcomes with `dot`, the id under which the round stores that version. */
 function rename(changes: readonly DecidedChange[], last: Dot, dot: Dot): void {
   for (const decided of changes) {
     const { outcome } = decided;
@@ -319,7 +331,7 @@ function pagesOf(parts: readonly Part[]): LoadedPages | undefined {
   return trees.length === 0 ? undefined : PagesBehind.all(trees);
 }
 
-/** False if the new pages of a record exceed one RPC. Its updates are then split over several rounds. */
+/** Whether each record's new pages fit in one RPC. If not, the updates are split over several rounds. Transactions are exempt. */
 function fitsOneMessage({ parts, isTransaction }: Decided, valueBytesMax: number): boolean {
   return isTransaction || parts.every(({ added }) => lengthOf(added) <= valueBytesMax);
 }
@@ -331,13 +343,14 @@ function problemWithLength({ parts, isTransaction }: Decided, valueBytesMax: num
   for (const { part, record, isChanged, added } of parts) {
     const both = isTransaction ? (part.promised.newest?.length ?? 0) + (isChanged ? record.length : 0) : 0;
     if (both > valueBytesMax) {
-      const message = `in a multi-key transaction, the old and the new value of a key may have at most ${valueBytesMax} bytes together`;
+      const message = `in a multi-key transaction, the old and new values of a key must total at most ${valueBytesMax} bytes`;
       return { code, message };
     }
     if (isChanged && record.isTree && record.version.value.length > valueBytesMax)
       return {
         code,
-        message: 'the names in this collection are too long: its index exceeds the maximum value size',
+        message:
+          'the element names in this collection are too long: its index exceeds the maximum value size',
       };
     bytes += both + lengthOf(added);
   }

@@ -1,4 +1,7 @@
-/** The value of a key while a round applies its batch of updates. Each update sees the result of the previous one. */
+/**
+ * Tracks the value of a key while a Paxos round applies its batch of updates. Each update sees the result of the previous one. Rule ids
+ * refer to docs/internals/consensus.md.
+ */
 
 import { StoreError } from '../../core/errors.ts';
 import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.ts';
@@ -30,7 +33,7 @@ import type { Promised } from './paxos-phases.ts';
 
 type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
 
-/** The inputs to the encoding of a record. */
+/** The settings needed to encode a record: the checksum function and the cluster's compatibility level. */
 export interface RecordFormat {
   readonly checksum: Checksum;
   readonly placement: { readonly level: number };
@@ -80,7 +83,7 @@ class UnreadableValue implements HeldValue {
   }
 }
 
-/** The error of an update that depends on an unreadable value. */
+/** The error for an update that depends on an unreadable value. */
 export function unreadable(): StoreError {
   return new StoreError(
     'RECORD_CORRUPT',
@@ -91,23 +94,23 @@ export function unreadable(): StoreError {
 
 export class KeyState {
   readonly promised: Promised;
-  /** Whether an applied update uses the key, so that the round must write it. */
+  /** Whether an applied update reads or writes the key. If so, the round must write a new version of it. */
   isUsed = false;
   readonly #newest: StoredRecord | undefined;
-  /** Too few replicas can read the value, and no update has replaced it yet. */
+  /** True if too few replicas can read the value, and no update has replaced it yet. */
   #isUnreadable: boolean;
   #held: HeldValue | undefined;
-  /** The key's current version, which may be a tombstone. */
+  /** The id of the key's current version, which may be a tombstone. */
   #dot: Dot | undefined;
-  /** The version that created the key's tree; undefined if the key has no tree. */
+  /** The id of the version that created the key's B+tree; undefined if the value is not a tree. */
   readonly #began: Uint8Array | undefined;
   #isChanged = false;
-  /** The original write time, if the last update imported its value. */
+  /** The value's original write time, if the last update was an import. */
   #written: HlcTime | undefined;
-  /** When the value was written, if the last update changed only its expiry (W5). */
+  /** The time at which the value was written, if the last update changed only its expiry (W5). */
   #valueWritten: HlcTime | undefined;
 
-  /** `pages`: the B+tree pages of the version that the prepare phase returned, if that version is a tree. */
+  /** `pages` holds the pages of `promised.newest`, if its value is a B+tree. */
   constructor(promised: Promised, nowMs: number, pages?: TreePages) {
     const { newest, isUnreadable = false } = promised;
     this.promised = promised;
@@ -118,7 +121,7 @@ export class KeyState {
     this.#dot = this.#newest?.version.dot;
   }
 
-  /** Undefined if the key has no value. */
+  /** The current value; undefined if the key has none. */
   get held(): HeldValue | undefined {
     return this.#held;
   }
@@ -136,8 +139,8 @@ export class KeyState {
   }
 
   /**
-   * When a client last wrote the key, even if that was a delete. For an absent key, returns the eviction cutoff, since an evicted write
-   * could be that recent.
+   * The time of the last client write or delete of the key. For an absent key this is the cache's eviction cutoff, since any write up to
+   * that time may have been evicted.
    */
   get #lastWritten(): HlcTime {
     if (this.#isChanged && this.#dot !== undefined) return this.#written ?? this.#dot;
@@ -179,7 +182,8 @@ export class KeyState {
   }
 
   /**
-   * The next version as a record, and its new pages. `transaction` is set only if a transaction changes several keys, and is its ballot.
+   * Encodes the next version as a record, and returns it with its new pages. If a transaction changes several keys, pass its ballot as
+   * `transaction`.
    */
   record(
     key: TokenKey,
@@ -205,7 +209,7 @@ export class KeyState {
   #history(countMax: number, transaction: HlcTime | undefined): History {
     const base = this.promised.isUnreadable === true ? 'unreadable' : this.#newest;
     const history = historyAfter(base, !this.#isChanged, countMax);
-    // A rewrite of an absent key stores a tombstone, which must not count as a client's delete (C3).
+    // A round that leaves an absent key unchanged still stores a tombstone. That tombstone must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;
     const [written, valueWritten] = [this.#written, this.#valueWritten];
     if (written === undefined && valueWritten === undefined && transaction === undefined) return history;
@@ -213,8 +217,8 @@ export class KeyState {
   }
 
   /**
-   * The next version's content and new pages; `dot` is its version id. If no update changed the key, the content is that of the version
-   * that the prepare phase returned.
+   * Returns the next version's content and new pages; `dot` is its version id. If no update changed the key, the content is copied from
+   * `promised.newest`.
    */
   write(
     token: Token,

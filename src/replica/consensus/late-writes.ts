@@ -1,6 +1,6 @@
 /**
- * Incorporates a plain write that arrives late, from a hint, into the version on which a Paxos round builds (its base). See
- * core/consensus/late-write.ts, and rule W4 in docs/internals/consensus.md.
+ * Handles late writes: non-consensus writes that arrive by hinted handoff after a Paxos round has written the key. A late write is merged
+ * into the base, the version from which a round starts. See core/consensus/late-write.ts, and rule W4 in docs/internals/consensus.md.
  */
 
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
@@ -14,10 +14,11 @@ import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import type { Promised } from './paxos-phases.ts';
 import type { NamedKey } from './pending-update.ts';
 
-/** Returns `promised` unchanged if the write is superseded. */
+/** Merges a late write into the base (`promised.newest`). Returns `promised` unchanged if the write is superseded. */
 export function withLateWrite(promised: Promised, late: StoredRecord, checksum: Checksum): Promised {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = promised;
-  // The key's record may now hold a key group with the same name. The write is then replayed inside the group (groups/outside-keys.ts).
+  // The record may now store a key group with the same name as the key. In that case groups/outside-keys.ts applies the write inside the
+  // group.
   if (isUnreadable || (base !== undefined && holdsGroup(base))) return promised;
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
@@ -25,15 +26,15 @@ export function withLateWrite(promised: Promised, late: StoredRecord, checksum: 
   const written = writtenOf({ ...adopted.dot, history: adopted.history });
   assert(
     base === undefined || compareTimes(written, writtenOf(base)) >= 0,
-    'the write time of a key never falls',
+    'the write time of a key must not decrease',
   );
   const fields = { key: late.key, value, contentType, expiresAtMs, tombstone, ...adopted };
   return { ...promised, newest: encodeRecord(fields, checksum) };
 }
 
 /**
- * A tombstone at the eviction cutoff, which a write intent uses as the before image of an absent key (C3). The key's real tombstone may
- * have been evicted, and late writes older than that delete must still lose.
+ * Creates a tombstone dated at the cache's eviction cutoff. A transaction's write intent stores it as the old value of an absent key (C3).
+ * The key may have had a real tombstone that was evicted, and older late writes must still lose to that delete.
  */
 export function tombstoneAtCutoff(
   { source: key }: NamedKey,

@@ -1,7 +1,10 @@
 /**
- * The proposer's RPCs for the two Paxos phases. Prepare collects promises from a quorum of the key's replicas. Accept asks the replicas to
- * store the version derived from the base, which is the newest version in those promises. Requests that are ready at the same time share
- * one RPC to each peer.
+ * The proposer's RPCs for the two Paxos phases. Prepare collects promises from a quorum of the key's replicas. The newest version in those
+ * promises is called the base. Accept asks the replicas to store a new version derived from the base. Requests that are ready at the same
+ * time share one RPC to each peer.
+ *
+ * An intent is a transaction's provisional write. It holds the key's old and new values (before and after images). A plain version is one
+ * written without Paxos. Rule ids refer to docs/internals/consensus.md.
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -25,13 +28,13 @@ import { quorumSizes, graceAfterRefusal, type QuorumSizes } from './quorum-sizes
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
 export interface Promised {
   readonly newest: StoredRecord | undefined;
-  /** The highest stability floor (tombstone GC watermark) in the quorum. */
+  /** The highest tombstone GC watermark in the quorum. */
   readonly floorMs: number;
-  /** The highest eviction cutoff in the quorum, for a key in a cache (C1). */
+  /** The highest eviction cutoff in the quorum, if the key is in a cache. Versions up to this time count as evicted (C1). */
   readonly cutoffMs?: number;
-  /** Too few replicas can read their copies, so a later version may have been lost. */
+  /** True if too few replicas can read their copies, so the newest version may have been lost. */
   readonly isUnreadable?: boolean;
-  /** An intent that some replica holds, if the base is a later plain version. */
+  /** The newest intent in the promises. Set only if the base is a plain version with a later timestamp. */
   readonly intentBelow?: StoredRecord | undefined;
 }
 
@@ -39,12 +42,14 @@ export function lengthOf(pages: readonly RunPage[]): number {
   return pages.reduce((sum, { record }) => sum + record.length, 0);
 }
 
-/** After a placement change, this node's own reply is ignored, like those of its peers. */
+/**
+ * The result for a replica that is down. After a placement change, all replies are ignored, so this result also replaces the local reply.
+ */
 const unreachable = { kind: 'unreachable' } as const;
 
 interface Prepare {
   readonly record: StoredRecord;
-  /** The span of a traced request that waits for this prepare. */
+  /** The tracing span of a request that is waiting for this prepare. */
   readonly span: Span | undefined;
   readonly owners: readonly NodeId[];
   /** Called once for each replica. `promised` is undefined if the replica did not promise. */
@@ -63,7 +68,7 @@ export class PaxosPhases {
   readonly nodeContext: NodeContext;
   readonly #resolveIntent: ResolveIntent;
   readonly needed: QuorumSizes;
-  /** The prepares of this tick, and the accepts that have not been sent yet. */
+  /** The prepares and accepts that are queued to be sent in a batch. */
   readonly #prepares: Prepare[] = [];
   readonly #accepts: Record<Path, RequestGroups<Holders, ProposedVersion> | undefined> = {
     write: undefined,
@@ -78,8 +83,9 @@ export class PaxosPhases {
   }
 
   /**
-   * The prepare phase. Resolves to the base once a prepare quorum has promised; to undefined without a quorum, or if the key keeps
-   * siblings. If the key formerly kept siblings, the newest sibling is its value.
+   * Runs the prepare phase. Resolves to the combined promises once a quorum has promised. Resolves to undefined if there is no quorum, or
+   * if the key is configured to keep siblings (concurrent values). If siblings remain from an earlier configuration, the newest is used as
+   * the value.
    */
   prepare(prepare: StoredRecord, holders: Holders, span?: Span): Promise<Promised | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
@@ -106,8 +112,8 @@ export class PaxosPhases {
             intent = held.newest;
           if (held.newest.agreed && (agreed === undefined || compareDots(held.newest, agreed) > 0))
             agreed = held.newest;
-          // A replica that missed the creation of a key group may hold a later plain write of the key with the group's name. That write
-          // must not replace the whole group. No quorum can have stored it, so its hint delivers it.
+          // A key group may have the same name as a key. A replica that missed the group's creation may hold a later plain write of that
+          // key, which must not replace the whole group. No quorum can have stored the write, so hinted handoff will deliver it.
           if (!newest.agreed && agreed !== undefined && holdsGroup(agreed)) newest = agreed;
         }
         floorMs = Math.max(floorMs, held?.floorMs ?? 0);
@@ -116,7 +122,7 @@ export class PaxosPhases {
         promises.add(counts, held !== undefined);
         readable.add(counts, held !== undefined && held.isUnreadable !== true);
         if (!readable.isMet() && !(readable.isSettled() && promises.isSettled())) return;
-        // A replica that has not learned the cutoff yet may return a value whose tombstone the other replicas have evicted (C1).
+        // A replica with an outdated cutoff may return a deleted value after the other replicas have evicted its tombstone (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
         const intentBelow = value?.agreed === true ? undefined : intent;
@@ -136,8 +142,8 @@ export class PaxosPhases {
   }
 
   /**
-   * Resolves an intent, aborting its transaction if that is undecided (T3), and replaces it by its before or after image. Undefined if the
-   * state of the transaction can't be determined.
+   * Replaces an intent with its before or after image. If the intent's transaction is undecided, aborts it first (T3). Resolves to
+   * undefined if the transaction's state can't be determined.
    */
   async #withoutIntents(promised: Promised): Promise<Promised | undefined> {
     const { newest, intentBelow, ...others } = promised;
@@ -148,7 +154,10 @@ export class PaxosPhases {
     return { ...others, newest: intent === newest ? decodeIntent(intent)[fate] : newest };
   }
 
-  /** The accept phase (accept-batch.ts). Versions that are ready at the same time share an RPC, which is sent before the tick ends. */
+  /**
+   * Runs the accept phase (accept-batch.ts). Versions that are ready at the same time share an RPC, which is sent before the current
+   * event-loop tick ends.
+   */
   accept(accept: Accept, path: Path): void {
     const groups = this.#accepts[path] ?? this.#beginAccepts(path);
     groups.add(accept.holders, accept, accept.record.length + lengthOf(accept.pages));
@@ -169,8 +178,8 @@ export class PaxosPhases {
   }
 
   /**
-   * Sends pages ahead of their version until the rest fits in one RPC, and returns the rest. A replica that misses pages fetches them from
-   * other replicas.
+   * Sends B+tree pages before the accept, until the remaining pages fit in one RPC. Returns the remaining pages. A replica that does not
+   * receive some pages fetches them from other replicas.
    */
   async sendAhead(pages: readonly RunPage[], { owners }: Holders): Promise<readonly RunPage[]> {
     const { config, isUp } = this.nodeContext;
@@ -238,7 +247,8 @@ export class PaxosPhases {
       this.#answer(owner, prepare, { newest, ...bounds });
       return;
     }
-    // The promise came without its record. Fetching it now is safe: the record is at least as new as at the time of the promise.
+    // The replica promised but did not include its record. Fetching it now is safe, because the record is at least as new as when the
+    // promise was made.
     const { calls, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const onHeld = (held: HeldRecords | undefined): void => {
@@ -260,7 +270,9 @@ export class PaxosPhases {
     });
   }
 
-  /** A reply does not count as a promise if its record was corrupted in transit, or is not below the ballot. */
+  /**
+   * Reports a replica's promise. Treats it as a refusal if the record was corrupted in transit, or if its version is not below the ballot.
+   */
   #answer(owner: NodeId, { record: prepare, onAnswer }: Prepare, held: Promised): void {
     const { newest } = held;
     const isGood =

@@ -1,20 +1,23 @@
 /**
  * One Paxos round for a batch of updates, on one record or several. Each record is a CASPaxos register (Rystsov, "CASPaxos: Replicated
- * State Machines without logs", 2018). Rule ids refer to docs/internals/consensus.md.
+ * State Machines without logs", 2018). Rule ids refer to docs/internals/consensus.md. A dot is a version id. A plain write is a
+ * last-write-wins write that bypasses Paxos.
  *
- * 1. Get the base, the version on which the updates build. The fast path uses this node's own copies (accept-batch.ts). Otherwise, or once
- *    the fast path has failed, the round prepares its ballot for each record, and takes the highest version in the prepare quorum (P1).
+ * 1. Get the base: the version to which the updates are applied. The fast path uses this node's own copies (accept-batch.ts). If the fast
+ *    path is unavailable or has failed, the round runs a prepare phase for each record, and uses the newest version in the quorum (P1).
  * 2. Apply the updates to the base (decide.ts).
  * 3. Send accepts under the ballot (P2). A replica that has promised a higher ballot refuses, so at most one of two competing proposers
  *    succeeds.
  *
- * The commit point is always a single write. For one record, it is that record's accept. A transaction first writes an intent to each
- * record (core/record/write-intent.ts), and commits by adding its transaction record to a ledger (a key that stores such records). That
- * commit is itself an update of one record (transactions/transaction-ledgers.ts). A batch that changes nothing rewrites the current values
- * (P3): if every rewrite is chosen, all those values existed at one moment.
+ * The commit point is always a single write. For one record, it is that record's accept. A transaction first writes an intent (a
+ * provisional value, core/record/write-intent.ts) to each record. It then commits by adding an entry to a ledger, a key that stores
+ * transaction outcomes (transactions/transaction-ledgers.ts). That commit is itself an update of one record.
  *
- * An accept that missed its quorum may still be chosen. The next round looks for it in the history of the base (P4,
- * core/record/history.ts). If it is there, its outcomes are reported and nothing is applied twice.
+ * A batch that changes nothing rewrites the current values under its ballot (P3). If every rewrite is chosen, the values form a consistent
+ * snapshot.
+ *
+ * An accept that missed its quorum may still be chosen. So the next round looks for that version in the base's history (P4,
+ * core/record/history.ts). If it finds the version, it reports the original outcomes instead of applying the updates again.
  */
 
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -49,7 +52,7 @@ import {
 } from './pending-update.ts';
 
 export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
-  /** The RPCs for the current placement. A round keeps the placement with which it started. */
+  /** Returns the Paxos RPCs for the current replica placement. A round keeps using the placement that it started with. */
   readonly phases: () => PaxosPhases;
   readonly holdersOf: (token: Token) => Holders;
   readonly actor: string;
@@ -57,7 +60,7 @@ export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
   readonly leases: KeyLeases;
   /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;
-  /** The refusal, if clients can't update this record in this region. */
+  /** Returns an error if clients can't update this record in this region. */
   readonly problemWithHome: (key: NamedKey) => Refusal | undefined;
 }
 
@@ -65,20 +68,23 @@ export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
  * The result of a round. In every case, some updates of the batch may still be pending.
  *
  * - `done`: the updates that the round applied have their outcomes.
- * - `needs prepare`: nothing was sent, because the local copies can't be used. A prepared round must follow.
- * - `unfinished`: nothing was written, because a change function needs more time.
+ * - `needs prepare`: nothing was sent, because the local copies can't be used. A round with a prepare phase must follow.
+ * - `unfinished`: nothing was written, because an update function needs more time.
  * - `failed`: the records are contended, or too few replicas replied.
  */
 export type RoundEnd = 'done' | 'needs prepare' | 'unfinished' | 'failed';
 
-/** How long the fast path waits for the local disk before it falls back to a prepared round. */
+/** How long the fast path waits for the local disk before it falls back to a round with a prepare phase. */
 const ownDiskMsMax = 50;
 
 interface Ballot {
   readonly dot: Dot;
-  /** In monotonic time. */
+  /** The time at which the ballot was created, on the monotonic clock. */
   readonly atMs: number;
-  /** How the round gets its base: from a prepare quorum, or from the local copies, with a local promise (`fast`) or without one. */
+  /**
+   * The source of the base. `prepared`: a prepare quorum. `fast`: the local copies, with a local promise. `read-only`: the local copies,
+   * without a promise.
+   */
   readonly mode: 'prepared' | 'fast' | 'read-only';
 }
 
@@ -87,9 +93,12 @@ export class Round {
   readonly #batch: Batch<PendingUpdate>;
   readonly #phases: PaxosPhases;
   readonly #nodeContext: NodeContext;
-  /** A local copy is an intent, which the round must replace even if nothing changes. */
+  /** Whether any local copy is an intent. The round must then replace that intent, even if no value changes. */
   #hasIntentCopy = false;
-  /** Records whose local copies would not make this replica refuse plain writes after a crash. Their promises must go to disk (F6). */
+  /**
+   * Records whose promises must be written to disk (F6). After a crash, their local copies alone would not make this replica refuse plain
+   * writes.
+   */
   #unguarded: NamedKey[] | undefined;
 
   constructor(options: RoundOptions, batch: Batch<PendingUpdate>) {
@@ -117,9 +126,9 @@ export class Round {
         if (mode !== 'fast') await reserving;
         else if (!(await this.#isSoonOnDisk(reserving))) return 'needs prepare';
       }
-      // A prepared round reserves dots (version ids) for a full batch, since more updates may join during the prepare phase.
+      // If there is a prepare phase, reserve dots for a full batch, since more updates may join during that phase.
       ballot = this.#mint(copies === undefined ? replicaLimits.changesPerRound : changes.length, mode);
-      // The stability floor (the tombstone GC watermark) must stay below the timestamps of writes that may still arrive.
+      // The tombstone GC watermark must stay below the timestamps of writes that are still in flight.
       writesUnderWay.begin(ballot.dot.wallMs);
       return await this.#carryOut(copies ?? (await this.#prepare(records, ballot.dot)), ballot);
     } catch (error) {
@@ -131,22 +140,22 @@ export class Round {
     }
   }
 
-  /** After a broken invariant the round sends nothing more. The simulator fails any run in which this counter rises. */
+  /** Reports a violated invariant, after which the round sends nothing more. The simulator fails any run that increments this counter. */
   #onBug(error: unknown): void {
     const { observer } = this.#nodeContext;
     observer.count('agreement.bugs');
     observer.log(
       'error',
       'agreement.bug',
-      `a round was abandoned; please report this: ${errorMessageOf(error)}`,
+      `a Paxos round was abandoned after an internal error; please report this bug: ${errorMessageOf(error)}`,
     );
   }
 
-  /** Fails an update that this node must not run. */
+  /** Fails the update if this node is not allowed to run it. */
   #check(change: PendingUpdate): void {
     const { records, purpose } = change;
     if (records.length > replicaLimits.recordsPerTransaction) {
-      const message = `a transaction can have at most ${replicaLimits.recordsPerTransaction} keys outside of key groups`;
+      const message = `a transaction can have at most ${replicaLimits.recordsPerTransaction} keys outside key groups`;
       change.fail({ code: 'LIMIT_EXCEEDED', message });
     }
     for (const key of records) {
@@ -168,7 +177,10 @@ export class Round {
     return !mustWrite && records.every(isOwner) ? 'read-only' : 'prepared';
   }
 
-  /** The local copies as bases. Undefined if a copy is uncertain, holds siblings, or is an intent that this node can't resolve. */
+  /**
+   * Returns the local copies for use as bases. Returns undefined if any copy is not authoritative (for example after data loss), holds
+   * siblings (concurrent values), or is an intent that can't be resolved locally.
+   */
   #ownCopies(records: readonly NamedKey[], stored: HeldRecords): readonly Part[] | undefined {
     const { replica, groupKeys } = this.#nodeContext;
     const parts: Part[] = [];
@@ -178,7 +190,8 @@ export class Round {
       const newest = held?.isIntent === true ? this.#options.ledgers.known(held) : held;
       if (stored.unsure.has(at) || (held !== undefined && (newest === undefined || holdsSiblings(newest))))
         return undefined;
-      // A plain version may be later than a key group in the same record on other replicas, which only a prepare finds.
+      // The local copy is a plain write, but other replicas may store a key group in this record. Only a prepare phase would find that
+      // group.
       if (held?.agreed === false && groupKeys.has(key)) return undefined;
       this.#hasIntentCopy ||= held !== newest;
       if (!this.#keepsPlainOut(stored.records[at])) (this.#unguarded ??= []).push(key);
@@ -189,8 +202,8 @@ export class Round {
   }
 
   /**
-   * Whether this stored version makes the replica refuse plain writes, even after a crash (A3). A consensus version does, unless it is a
-   * tombstone that replicas may be purging.
+   * Whether the stored version makes this replica refuse plain writes, even after a crash (A3). Any version written through Paxos does,
+   * except a tombstone that is old enough to be purged soon.
    */
   #keepsPlainOut(stored: StoredRecord | undefined): boolean {
     const { clock, config } = this.#nodeContext;
@@ -200,7 +213,10 @@ export class Round {
     return !readsAsDeleted(stored, nowMs) || stored.wallMs > nowMs - config.timing.floorLagMs / 2;
   }
 
-  /** False if the local disk is slow or fails. The other replicas can form a prepare quorum without this node. */
+  /**
+   * Waits for a local disk write, and resolves to false if it is slow or fails. The other replicas can then form a prepare quorum without
+   * this node.
+   */
   #isSoonOnDisk(storing: Promise<boolean | void>): Promise<boolean> {
     return new Promise((resolve) => {
       const cancel = this.#nodeContext.clock.startTimer(ownDiskMsMax, () => resolve(false));
@@ -221,7 +237,7 @@ export class Round {
     };
   }
 
-  /** Mints `count` dots above every timestamp seen. The last dot is the ballot. */
+  /** Allocates `count` dots that are later than every timestamp this node has seen. The last dot is the ballot. */
   #mint(count: number, mode: Ballot['mode']): Ballot {
     const { nodeClock, config, clock } = this.#nodeContext;
     const time = nodeClock.mint(count);
@@ -235,8 +251,8 @@ export class Round {
   }
 
   /**
-   * Whether the promises for this ballot can still be relied on. A replica that lost its disk assumes that promises are used within a
-   * request timeout, and a new replica has promised nothing.
+   * Whether the promises for this ballot are still valid. They expire after one request timeout, because a replica that lost its disk waits
+   * only that long before voting again. A placement change also invalidates them, because new replicas have promised nothing.
    */
   #isValid({ atMs }: Ballot): boolean {
     const { clock, config } = this.#nodeContext;
@@ -250,7 +266,7 @@ export class Round {
       ?.span;
   }
 
-  /** The prepare phase. Resolves to the records for which a quorum promised. */
+  /** Runs the prepare phase. Resolves to the records for which a quorum promised. */
   async #prepare(records: readonly NamedKey[], dot: Dot): Promise<readonly Part[]> {
     const { checksum, clock, observer } = this.#nodeContext;
     const { holdersOf, leases } = this.#options;
@@ -264,7 +280,8 @@ export class Round {
         return [];
       }
       const { newest } = promised;
-      // Aborting a transaction is expensive, so take the key's lease if another node wrote it recently.
+      // Aborting a transaction is expensive. So if another node wrote the key recently, mark the key as contended. Later rounds will then
+      // take a lease on it.
       const isOfOthers = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
       if (isOfOthers && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs) leases.note(key);
       return [this.#partOf(key, promised)];
@@ -276,8 +293,8 @@ export class Round {
   }
 
   /**
-   * Handles a failed prepare. The record is contended, or too few replicas are up: in that case updates that have sent no proposal yet fail
-   * immediately.
+   * Handles a failed prepare, which means that the record is contended or too few replicas are up. If too few are up, immediately fails the
+   * updates that have not been proposed yet.
    */
   #onRefused(key: NamedKey): void {
     const { holdersOf, leases, ownersOf } = this.#options;
@@ -295,7 +312,7 @@ export class Round {
     const isPrepared = ballot.mode === 'prepared';
     const failed = isPrepared ? 'failed' : 'needs prepare';
     const changes = isPrepared ? this.#withPromises(parts) : this.#batch.pending;
-    // Each update gets its own dot, and even the lowest dot must be above every base.
+    // Each update gets its own dot, and even the lowest of these must be later than every base.
     const { wallMs, counter, actor } = ballot.dot;
     const first = { wallMs, counter: counter - changes.length + 1, actor };
     const isOld = parts.some(
@@ -307,7 +324,7 @@ export class Round {
       isPrepared ? this.#withLateWrites(parts, changes) : parts,
       ballot,
     );
-    // The next batch of these updates also locks the additional records that they asked for.
+    // If an update requested additional records, its next batch must lock those records too.
     for (const change of changes) if (change.wanted.length > 0) change.want(change.wanted);
     if (decided === 'unfinished') return decided;
     if (decided === undefined) this.#nodeContext.observer.count('agreement.pages-missed');
@@ -327,7 +344,8 @@ export class Round {
       : undefined;
     if (!isPrepared && !this.#promise(decided.parts, ballot)) return failed;
     const isKept = this.#unguarded === undefined || (await this.#promiseOnDisk(this.#unguarded, ballot));
-    // An update may have timed out meanwhile with "nothing was changed". That must stay true, so the rest of the batch starts again.
+    // An update may have timed out meanwhile, and told its client that nothing was changed. It must not be applied now, so the rest of the
+    // batch is retried without it.
     if (!isKept || !this.#isValid(ballot) || decided.changes.some(({ change }) => change.isSettled)) {
       const { promises } = this.#nodeContext.replica;
       if (!isPrepared) for (const { part } of decided.parts) promises.endPromise(part.key, ballot.dot, false);
@@ -343,25 +361,25 @@ export class Round {
     const writes = changes.flatMap(({ late }) => late ?? []);
     const [part] = parts;
     if (part === undefined || writes.length === 0) return parts;
-    assert(parts.length === 1, 'a late write has a round of one record');
+    assert(parts.length === 1, 'a round with a late write must have exactly one record');
     const promised = writes.reduce((before, late) => withLateWrite(before, late, checksum), part.promised);
     if (promised === part.promised) return parts;
     observer.count('hints.adopted');
     return [this.#partOf(part.key, promised)];
   }
 
-  /** The updates for whose records every prepare succeeded. */
+  /** Returns the updates that have a prepare quorum for all of their records. */
   #withPromises(parts: readonly Part[]): readonly PendingUpdate[] {
     const promisedByName = new Map(parts.map(({ key, promised }) => [key.name, promised]));
     return this.#batch.pending.filter((change) => {
       const own = change.records.map(({ name }) => promisedByName.get(name));
       if (own.includes(undefined)) return false;
       if (!own.some((promised) => promised?.isUnreadable === true)) return true;
-      // An intent can't have an unreadable value as its before image.
+      // An intent must store the key's old value, so a transaction can't use a key whose value is unreadable.
       if (own.length > 1) change.fail(unreadable());
       change.isSolitary = true;
-      // Earlier attempts can be looked up only in a readable version. If all replicas refused them, this ballot's promises prevent them
-      // from being accepted later.
+      // The history of an unreadable version can't be checked for earlier attempts. The update can still proceed if all replicas refused
+      // those attempts, since this ballot's promises prevent them from being accepted later.
       if (parts.length > 1 || change.isSettled || change.attempts.some(({ isRefused }) => !isRefused))
         return false;
       change.attempts = [];
@@ -380,12 +398,12 @@ export class Round {
   }
 
   /**
-   * Confirms updates that changed nothing on the local copy. A majority read returns the chosen version, and the updates are done if they
-   * change nothing on that version either.
+   * Confirms updates that changed nothing when applied to the local copy. Reads the chosen version from a majority, and completes the
+   * updates if they leave that version unchanged too.
    */
   async #confirm(decided: Decided, { key, promised: { newest } }: Part, ballot: Ballot): Promise<RoundEnd> {
     const { clock, checksum } = this.#nodeContext;
-    // Unlock the queue first: the read may need a round of its own to clear a promise (P5).
+    // Unlock the key's queue first, because the read may need its own Paxos round to clear an outstanding promise (P5).
     this.#batch.free();
     const read = await this.#options.read(key);
     if (read.kind === 'unavailable') return 'needs prepare';
@@ -405,7 +423,9 @@ export class Round {
     return 'done';
   }
 
-  /** Sends excess pages ahead. Resolves to the remaining pages of each record, which travel with its accept. */
+  /**
+   * Sends the B+tree pages that do not fit in the accept RPCs. Resolves to each record's remaining pages, which are sent with its accept.
+   */
   #sendAhead({ parts }: Decided): Promise<Pages> {
     const { holdersOf } = this.#options;
     return Promise.all(
@@ -413,7 +433,10 @@ export class Round {
     );
   }
 
-  /** Promises the ballot locally for all records (F2). False if a record no longer has the base as its newest version. */
+  /**
+   * Promises the ballot locally for all records (F2). Returns false in `read-only` mode, or if any record has changed since its base was
+   * read.
+   */
   #promise(parts: readonly DecidedPart[], { dot, mode }: Ballot): boolean {
     const { promises } = this.#nodeContext.replica;
     if (mode !== 'fast') return false;
@@ -424,9 +447,9 @@ export class Round {
   }
 
   /**
-   * Persists the fast path's promise (F6). A crash loses promises in memory. The node then refuses consensus versions from that period
-   * (F5), but still takes plain writes, so that keys without consensus are unaffected. So the first update of a key must have its promise
-   * on disk before it is sent.
+   * Persists the fast path's promise (F6). A crash loses in-memory promises. After the restart, the node refuses Paxos writes with ballots
+   * that it may have promised (F5). It still accepts plain writes, to avoid blocking keys that never use Paxos. A key's first Paxos update
+   * must therefore persist its promise before sending the accept.
    */
   #promiseOnDisk(keys: readonly NamedKey[], { dot }: Ballot): Promise<boolean> {
     const { replica, checksum } = this.#nodeContext;
@@ -436,7 +459,7 @@ export class Round {
     return this.#isSoonOnDisk(preparing.then((results) => !results.some((result) => 'code' in result)));
   }
 
-  /** The accept phase without intents: for one changed record, or for any number of unchanged records. */
+  /** Runs the accept phase outside a transaction: for one changed record, or for any number of unchanged records. */
   #acceptRecords(decided: Decided, ballot: Ballot, pages: Pages | undefined): Promise<RoundEnd> {
     const made: Attempt[] = [];
     for (const { change, outcome, changed } of decided.changes) {
@@ -491,7 +514,8 @@ export class Round {
       return this.#settle(decided, ballot);
     }
     for (const { change } of changes) {
-      // A retry can learn the outcome from the versions of the records. An update that only read runs again.
+      // If the commit's outcome is unknown, updates that wrote something fail. A client's retry can then learn the outcome from the
+      // records' versions. Read-only updates run again.
       if (isCommitted === undefined && change.committing.length > 0) change.fail(unanswered);
       change.committing = [];
     }
@@ -508,7 +532,7 @@ export class Round {
     const { checksum, observer } = this.#nodeContext;
     const { holdersOf, leases } = this.#options;
     const isPrepared = ballot.mode === 'prepared';
-    assert(ballot.mode !== 'read-only', 'a ballot is prepared or promised before it is proposed');
+    assert(ballot.mode !== 'read-only', 'a ballot must be prepared or promised before it is proposed');
     const span = this.#span;
     return new Promise((resolve) => {
       let worst: AcceptResult = 'chosen';
@@ -547,7 +571,7 @@ export class Round {
   }
 }
 
-/** For each record, the pages that travel with its accept. */
+/** For each record, the pages that are sent with its accept. */
 type Pages = readonly (readonly RunPage[])[];
 
 const noPages: readonly RunPage[] = [];
@@ -557,7 +581,10 @@ const unanswered = {
   message: 'the commit of the transaction was not confirmed',
 } as const;
 
-/** Whether a prepared round is required (C3): a rewrite or an intent of an absent key needs the eviction cutoff of a quorum. */
+/**
+ * Whether the round needs a prepare phase to learn a quorum's cache eviction cutoff. The cutoff is needed to rewrite an absent key, or to
+ * write an intent to it (C3).
+ */
 function needsCutoff({ parts }: Decided, changes: readonly PendingUpdate[]): boolean {
   return parts.some(
     ({ part: { promised } }) =>
@@ -569,21 +596,21 @@ function needsCutoff({ parts }: Decided, changes: readonly PendingUpdate[]): boo
 function assertProposal({ parts, isTransaction }: Decided, { dot: ballot }: Ballot): void {
   assert(
     isTransaction || parts.length === 1 || !parts.some(({ isChanged }) => isChanged),
-    'several records change only in a transaction',
+    'a round that changes one of several records must be a transaction',
   );
   for (const { part, record } of parts) {
     const base = part.promised.newest;
     assert(
       record.agreed && base?.isIntent !== true,
-      'a proposal is a consensus version, made from a resolved one',
+      'a proposal must be a consensus version, and its base must not be an intent',
     );
     assert(
       base === undefined || compareDots(record, base) > 0,
-      'a proposal has a higher ballot than its base',
+      'a proposal must have a higher ballot than its base',
     );
     assert(
       isTransaction ? compareDots(record, ballot) <= 0 : compareDots(record, ballot) === 0,
-      'a proposal has the ballot of its round',
+      'a proposal must have the ballot of its round (or, in a transaction, an earlier dot)',
     );
   }
 }

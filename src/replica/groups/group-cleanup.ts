@@ -1,6 +1,7 @@
 /**
- * Removes the tombstones and expired entries that key groups keep during a migration (group-tree.ts), once it is complete. Any update of a
- * group removes some of them too, but a group that no client updates again would otherwise never expire.
+ * Cleans up key groups after a migration, which moves existing keys into their groups. During a migration, groups retain tombstones and
+ * expired entries (group-tree.ts). Later updates of a group remove some of these entries. Without this cleanup, a group that is never
+ * updated again would never expire.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -19,13 +20,16 @@ export interface GroupCleanupOptions {
   readonly records: Pick<RecordRequests, 'scan' | 'changeRecords'>;
   readonly keys: GroupKeys;
   readonly isFirst: () => boolean;
-  /** Whether the updates that began under earlier group settings have ended. */
+  /** Whether all updates that started under the previous group settings have finished. */
   readonly hasSettled: () => boolean;
 }
 
 export class GroupCleanup {
   readonly #options: GroupCleanupOptions;
-  /** Whether this node has seen a migration since its last cleanup. Every node notes that, since the first member may fail. */
+  /**
+   * Whether this node has seen a migration since its last cleanup. Only the first live member runs the cleanup, but every node tracks this
+   * flag in case it has to take over.
+   */
   #isDue = false;
 
   constructor(options: GroupCleanupOptions) {
@@ -40,10 +44,10 @@ export class GroupCleanup {
   }
 }
 
-/** Resolves to false if it must be repeated. */
+/** Cleans up all groups. Resolves to false if the cleanup is incomplete and must be retried. */
 async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   const { records, keys } = options;
-  // The record of a group that was updated during the migration has no expiry.
+  // Groups that were updated during the migration have no expiry, so only such groups need cleanup.
   const isKept = ({ key, digest }: KeyEntry): boolean => {
     const group = digest.tombstone || digest.expiresAtMs !== 0 ? undefined : keys.groupOf(keyBytes(key));
     return group !== undefined && equalBytes(group, key);
@@ -67,7 +71,7 @@ async function cleanUp({ records, keys }: GroupCleanupOptions, group: Uint8Array
       ofOneKey({
         key: group,
         decide: (held, { earliestMs }) => {
-          // If another migration has begun, another cleanup follows it.
+          // Skip the group if another migration has started. That migration will trigger its own cleanup.
           const change: Change =
             keys.isWhole && held?.contentType === groupType
               ? GroupTree.of(held, group, pageLimits).cleaned(held, earliestMs)
@@ -76,7 +80,7 @@ async function cleanUp({ records, keys }: GroupCleanupOptions, group: Uint8Array
         },
       }),
     );
-    // Only its home region can update a group.
+    // `HOME_AWAY` counts as done: the group belongs to another region, and only that region can update it.
     if (outcome.kind !== 'done') return 'code' in outcome && outcome.code === 'HOME_AWAY';
     if (!outcome.answer) return true;
   }

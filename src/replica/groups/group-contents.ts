@@ -1,4 +1,4 @@
-/** Reads the keys and values of a key group from a record outside of a running node, such as a record in a backup. */
+/** Reads the keys and values of a key group (a set of keys stored in one record) without a running node, for example from a backup. */
 
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/hybrid-logical-clock.ts';
@@ -13,11 +13,13 @@ import { GroupTree } from './group-tree.ts';
 export interface KeyContent {
   readonly key: Uint8Array;
   readonly version: Pick<Version, 'dot' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'value'>;
-  /** The pages of a large collection. */
+  /** The B+tree pages of the value, if it is a large collection. */
   readonly pages: TreePages | undefined;
 }
 
-/** Whether the group in `record` has a value or a tombstone for the key of `outside`, a record of its own, that was written later. */
+/**
+ * Whether the group in `record` supersedes `outside`, a key's standalone record. It does if it has a newer value or tombstone for that key.
+ */
 export async function supersedesOutside(
   record: StoredRecord,
   pages: TreePages,
@@ -27,7 +29,10 @@ export async function supersedesOutside(
   return read?.result !== undefined && compareTimes(read.result.written, writtenOf(outside)) > 0;
 }
 
-/** Whether a blind write from before the key group would take effect if it were delivered to the group in `record`. */
+/**
+ * Whether `late` would take effect if it were replayed on the group in `record`. `late` is a non-consensus write made before its key joined
+ * the group.
+ */
 export async function adoptsLateWrite(
   record: StoredRecord,
   pages: TreePages,
@@ -44,7 +49,7 @@ function treeIn(record: StoredRecord, pages: TreePages): GroupTree {
   return GroupTree.of(heldValueOf(record, 0, pages), record.key, pageLimits);
 }
 
-/** Lists all keys, expired ones included. Throws `RECORD_CORRUPT` if a page is missing everywhere. */
+/** Lists all keys, including expired keys. Throws `RECORD_CORRUPT` if a page of the group can't be found. */
 export async function* keysOfGroup(record: StoredRecord, pages: TreePages): AsyncGenerator<KeyContent> {
   for (let after: Uint8Array | undefined; ;) {
     const read = await withPages(pages, () => {

@@ -1,27 +1,30 @@
 /**
- * The keys and values of a key group, stored as one consensus value: a tree ordered by key.
+ * A key group: a set of keys and their values, stored in one Paxos-replicated record as a B+tree ordered by key.
  *
- * Each tree entry stores its key's expiry. The entry's value has this layout (a dot is a version id):
+ * Each tree entry stores its key's expiry. The entry's value has this layout (a dot is a version id; its actor identifies the writer):
  *
  *   0  u48  dot of the last change: wall milliseconds
  *   6  u16  counter
  *   8  u8   length of the actor
  *   9  u8   length of the content type
- *  10  u8   flags: 1 the key may also be stored outside of the group (outside-keys.ts), 2 `written` follows, 4 `valueWritten` follows
- *  11       since compatibility level 5, each u48 · u16: `written` if the dot is not the write time, and `valueWritten` (W1, W5)
+ *  10  u8   flags: 1 = the key may also exist outside the group (outside-keys.ts), 2 = has `written`, 4 = has `valueWritten`
+ *  11       `written` and `valueWritten` if flagged, each u48 · u16 (since compatibility level 5)
  *           actor, content type, value
  *
- * A large collection has its own trees inside the entry (core/pages/page.ts), with the other fields beside them. So renaming, copying or
- * deleting a key touches only a few pages, however large its value is.
+ * `written` is the key's last write time; without it, the dot is the write time. `valueWritten` is the value's write time, if only the
+ * expiry has changed since then. See rules W1 and W5 in docs/internals/consensus.md.
  *
- * A key that is being migrated into the group has a reserved expiry, which hides it. Its value is the part of a large collection that has
- * been copied so far.
+ * A large collection is stored as trees nested in its entry (core/pages/page.ts), with the fields above as their header. So renaming,
+ * copying or deleting a key touches only a few pages, however large its value is.
  *
- * Expired keys are hidden, and later updates remove them. Once all keys have expired, the record expires too. A deleted key leaves no entry.
+ * Expired keys are hidden, and later updates remove them. Once all keys have expired, the record expires too. A deleted key has no entry.
  *
- * During a migration, plain writes from before the group may still arrive from hints, and are compared with the entries. So the group then
- * keeps the write times of all its keys: a delete leaves a tombstone (an entry with another reserved expiry), expired entries stay, and the
- * record does not expire. `group-cleanup.ts` removes these entries afterwards.
+ * A migration moves existing keys into the group. While a key is being moved, its entry has a reserved expiry that hides it. For a large
+ * collection, the entry holds the part that has been copied so far.
+ *
+ * During a migration, hinted handoff may still deliver older non-consensus writes. To tell whether they are superseded, the group keeps
+ * the write times of all its keys. A delete leaves a tombstone (an entry with a second reserved expiry), expired entries stay, and the
+ * record does not expire. `group-cleanup.ts` removes these entries after the migration.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
@@ -47,38 +50,36 @@ const timeBytes = 8;
 /** The reserved expiry of a key that is being migrated. */
 const takenInMs = 1;
 const noValue = new Uint8Array(0);
-/** Earlier releases take a tombstone for an expired value. */
+/** The content of a tombstone entry. Older releases treat it as an expired value. */
 const tombstone = { value: noValue, expiresAtMs: 2 };
 
 export interface ChangedAt {
   /** The id of the record's next version. */
   readonly dot: Dot;
   readonly nowMs: number;
-  /** Whether a key may also be stored outside of the group; undefined once the migration is complete. */
+  /** Whether a key may also exist outside the group; undefined once the migration is complete. */
   readonly mayBeOutside?: ((key: Uint8Array) => boolean) | undefined;
-  /**
-   * Keys that had no value when they were read, so deletes of them are skipped. The Lua scripts of job queues often delete such keys.
-   */
+  /** Keys that were absent when they were read. Deletes of these keys are skipped. The Lua scripts of job queues often delete such keys. */
   readonly absent?: ReadonlySet<Uint8Array>;
 }
 
 export interface KeyPlace {
   readonly isHere: boolean;
   readonly mayBeOutside: boolean;
-  /** The write times of the key's entry, even if that has expired or is a tombstone. */
+  /** The key's write times, even if its entry has expired or is a tombstone. */
   readonly times?: WriteTimes | undefined;
-  /** Identifies the migration attempt. */
+  /** The id of the migration attempt, if the key is being migrated. */
   readonly takenInAs?: Dot;
-  /** The part of a large collection that this attempt has copied. */
+  /** The part of a large collection that the migration attempt has copied so far. */
   readonly copied?: readonly PageTree[] | undefined;
 }
 
-/** Some entries of a large collection that is being migrated. */
+/** A batch of entries from a large collection that is being migrated. */
 export interface CopiedPart {
   readonly takenInAs: Dot;
   /** Index of the tree within the collection. */
   readonly index: number;
-  /** Position of the first entry. */
+  /** Position of the first entry within that tree. */
   readonly start: number;
   readonly entries: readonly Entry[];
 }
@@ -99,8 +100,8 @@ export class GroupTree {
   }
 
   /**
-   * `held` is the value of the record with this key. `limits` apply to a new group. Pass `ofRecord`, the write times of the record, if
-   * updates must keep the write times of all keys.
+   * Opens the group whose record has the key `record` and the value `held`. `limits` applies only to a new group. If updates must keep the
+   * write times of all keys, pass the record's write times as `ofRecord`.
    */
   static of(
     held: HeldValue | undefined,
@@ -111,7 +112,8 @@ export class GroupTree {
     const [tree] = held?.trees ?? [];
     if (held?.contentType === groupType && tree !== undefined) return new GroupTree(tree, ofRecord);
     const empty = tree?.removeRange(0, tree.length) ?? PageTree.of([], noPages, limits);
-    // What was stored under the group's name before the group was defined becomes its first entry, even if that was no value.
+    // An ordinary key may have had the same name as the group. Its value becomes the group's first entry. If it had no value and write
+    // times are kept, that entry is a tombstone.
     const first =
       held === undefined
         ? ofRecord && entryOf(record, tombstone, { ...ofRecord.written, actor: '' })
@@ -119,7 +121,7 @@ export class GroupTree {
     return new GroupTree(first === undefined ? empty : empty.put(first), ofRecord);
   }
 
-  /** Number of keys, expired ones included. */
+  /** Number of keys, including expired keys. */
   get length(): number {
     return this.#tree.length;
   }
@@ -131,7 +133,7 @@ export class GroupTree {
     return new GroupedValue(this.#tree, entry);
   }
 
-  /** Whether the group has a value for this key, even an expired one, or a tombstone. Any value outside of the group is then ignored. */
+  /** Whether the group has a value (even if expired) or a tombstone for this key. If so, any value outside the group is ignored. */
   isHere(key: Uint8Array): boolean {
     const entry = this.#tree.find(key);
     return entry !== undefined && !isBeingTakenIn(entry);
@@ -147,13 +149,13 @@ export class GroupTree {
       : { isHere: true, mayBeOutside, times };
   }
 
-  /** Marks a key as being migrated by the attempt `dot`. */
+  /** Marks a key as being migrated. `dot` is the id of the migration attempt. */
   marked(key: Uint8Array, dot: Dot): Change {
     const marker = entryOf(key, { value: noValue, expiresAtMs: takenInMs }, dot, maybeOutside);
     return this.#changeTo(this.#tree.put(marker));
   }
 
-  /** Stores a key that was written outside of the group, with its original write times. Without `held`, the key has no value. */
+  /** Stores a key that was written outside the group, with its original write times. `held` is undefined if the key has no value. */
   takenIn(key: Uint8Array, held: HeldValue | undefined, dot: Dot, times?: WriteTimes): Change {
     if (held === undefined && !this.#keepsWriteTimes) return this.#changeTo(this.#tree.edit([{ key }]));
     const entry = entryOf(key, held ?? tombstone, held?.dot ?? dot, maybeOutside, times);
@@ -161,8 +163,8 @@ export class GroupTree {
   }
 
   /**
-   * Applies a late write by the rules W4 and W5, if the key has an entry. `dot` is the record's new version. If `storesTimes` is false,
-   * the entry gets the write's own dot, which then serves as its write time.
+   * Applies a write that hinted handoff delivered late (rules W4 and W5). Does nothing if the key has no entry. `dot` is the record's new
+   * version. If `storesTimes` is false, the entry gets the dot of the late write, which then serves as its write time.
    */
   replayed(
     key: Uint8Array,
@@ -178,7 +180,7 @@ export class GroupTree {
       late.tombstone && compareTimes(written, times.valueWritten ?? times.written) > 0;
     if (!isLatest && !outlastsExpiryUpdates) return { kind: 'keep' };
     const value = late.tombstone ? undefined : { ...heldOf(late), dot: storesTimes ? dot : late.dot };
-    // The write time of a key never falls.
+    // A key's write time must never decrease.
     return this.takenIn(
       key,
       value,
@@ -187,12 +189,14 @@ export class GroupTree {
     );
   }
 
-  /** Appends a part of a large collection, if this attempt is still migrating the key. */
+  /**
+   * Appends a batch of entries to a large collection that is being migrated. Does nothing unless the batch belongs to the current attempt.
+   */
   copied(key: Uint8Array, part: CopiedPart, limits: PageLimits): Change {
     const { takenInAs, copied = [] } = this.placeOf(key);
     if (takenInAs === undefined || compareDots(takenInAs, part.takenInAs) !== 0) return { kind: 'keep' };
     const tree = copied[part.index] ?? PageTree.of([], noPages, limits);
-    // Another node may be copying the same part.
+    // Skip entries that are already present, since another node may be copying the same batch.
     const added = part.entries.slice(tree.length - part.start);
     const trees = copied.slice();
     trees[part.index] = tree.insertAt(tree.length, added);
@@ -200,13 +204,16 @@ export class GroupTree {
     return this.#changeTo(this.#tree.put(entryOf(key, content, takenInAs, maybeOutside)));
   }
 
-  /** Some keys in order, starting after the key `after` or at that position, including expired keys. */
+  /**
+   * Lists up to `limit` keys in order, including expired keys. `after` is either a key (exclusive) or a position (inclusive) at which to
+   * start.
+   */
   keysAfter(after: Uint8Array | number | undefined, limit: number): readonly ListedKey[] {
     const start = after instanceof Uint8Array ? this.#tree.rankOf(Uint8Array.of(...after, 0)) : (after ?? 0);
     return this.#tree.slice(start, start + limit);
   }
 
-  /** Number of keys before this one, expired ones included. */
+  /** Number of keys that sort before `key`, including expired keys. */
   rankOf(key: Uint8Array): number {
     return this.#tree.rankOf(key);
   }
@@ -214,7 +221,7 @@ export class GroupTree {
   /** Combines changes of distinct keys into one `Change` of the group's record. `dot` is the record's new version. */
   changed(changes: readonly KeyChange[], { dot, nowMs, mayBeOutside, absent }: ChangedAt): Change {
     const edits = new Map<string, KeyEdit>();
-    // Keys that are being migrated look expired, but must stay.
+    // Remove expired entries only after the migration, because keys that are being migrated also look expired.
     const isWhole = mayBeOutside === undefined;
     const expiredMax = changes.length + replicaLimits.expiredPerChange;
     for (const { key } of isWhole ? this.#tree.expired(nowMs, expiredMax) : []) {
@@ -234,7 +241,10 @@ export class GroupTree {
     return this.#changeTo(tree);
   }
 
-  /** Removes some expired entries and tombstones, and lets the record expire with its keys. `held` is the record's value. */
+  /**
+   * Removes a limited number of expired entries and tombstones, and sets the record to expire with its last key. `held` is the record's
+   * value.
+   */
   cleaned({ expiresAtMs }: HeldValue, nowMs: number): Change {
     const expired = this.#tree.expired(nowMs, replicaLimits.expiredPerChange);
     if (expired.length === 0 && expiresAtMs === this.#tree.endsAtMs) return { kind: 'keep' };
@@ -259,20 +269,21 @@ export class GroupTree {
 
   #changeTo(tree: PageTree): Change {
     if (tree.length === 0) return { kind: 'delete' };
-    // A key that is being migrated does not expire.
+    // The record must not expire while write times are kept, or while a key is being migrated.
     const expiresAtMs = this.#keepsWriteTimes || tree.expiresAtMs === takenInMs ? 0 : tree.endsAtMs;
     return { kind: 'put-trees', trees: [tree], contentType: groupType, expiresAtMs };
   }
 }
 
-/** The write times of an entry after a change, if they differ from its new dot. */
+/** The write times to store in an entry after a change; undefined if the entry's new dot serves as its write time. */
 function timesAfter(
   { dot: held, times }: ReadEntry,
   { isExpiryOnly, written }: Exclude<Change, { readonly kind: 'keep' | 'delete' }>,
   dot: Dot,
 ): WriteTimes | undefined {
   if (isExpiryOnly === true) return { written: dot, valueWritten: times.valueWritten ?? times.written };
-  // A cache renews a value by writing it again with the time of its dot, which is not a client's write.
+  // A cache protects a value from eviction by writing it again with its existing timestamp. Such a renewal does not count as a client
+  // write.
   const isRenewal = written !== undefined && compareTimes(written, writtenTime(held)) === 0;
   return isRenewal ? times : undefined;
 }
@@ -379,7 +390,7 @@ function readEntry(tree: PageTree, entry: Entry): ReadEntry {
   };
 }
 
-/** The value of a key, decoded at its first use. */
+/** The value of a key, decoded on first use. */
 class GroupedValue implements HeldValue {
   readonly expiresAtMs: number;
   readonly #tree: PageTree;

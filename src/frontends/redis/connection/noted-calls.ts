@@ -21,7 +21,7 @@ interface FinishedCall {
   /** The token (hash) of the written key; set only for a single-key write. */
   readonly token?: Token | undefined;
   readonly isWrite: boolean;
-  /** Builds the call. It is a function so that the call is built only if needed. */
+  /** Builds the `Call` lazily, since most commands are not recorded. */
   readonly call: () => Call;
 }
 
@@ -42,7 +42,7 @@ export function noteCall(session: Session, { reply, tookMs, token, isWrite, call
   recent.noteSlow(finishedCall(session, call(), tookMs), error && failureOf(error, reply, call()));
 }
 
-/** Finds a server-side error in the replies of `EXEC`, for a transaction whose commands ran separately. Prefers an `UNKNOWN` error. */
+/** Finds a server-side error among the replies of an `EXEC` whose commands ran separately, not atomically. Prefers an `UNKNOWN` error. */
 function faultAmong(replies: readonly Reply[], { command }: Call): ErrorReply | undefined {
   if (command.name !== 'exec') return undefined;
   const faults = replies
@@ -71,7 +71,7 @@ function failureOf(error: ErrorReply, whole: Reply, { command }: Call): Failure 
   return { ...told, outcome: isPartial ? 'failed' : 'not-applied' };
 }
 
-/** Records this client as the last writer of the call's keys. If a key is open in the web console, also records the command. */
+/** Records this client as the last writer of the call's keys. If any key is open in the web console, also records the command. */
 export function noteChange(session: Session, call: Call): void {
   const { command, words } = call;
   const { activity } = session.server.memory;

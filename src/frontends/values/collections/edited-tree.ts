@@ -1,4 +1,7 @@
-/** A mutable view of a B+tree that maps names to values. It buffers a command's edits, so that each page is rewritten only once. */
+/**
+ * A mutable view of a B+tree that maps element names, such as hash fields, to values. It buffers a command's edits, so that each page is
+ * rewritten only once.
+ */
 
 import { noPages, PageTree, type KeyEdit } from '../../../core/pages/page-tree.ts';
 import type { Entry } from '../../../core/pages/page.ts';
@@ -83,7 +86,7 @@ export class EditedTree {
     return found;
   }
 
-  /** Prefetches several names in one batch, so that their pages are fetched together. */
+  /** Looks up several names in one batch and caches the results, so that their pages are fetched together. */
   prepare(names: readonly BinaryText[]): void {
     const keys = names.map((name) => this.#keys.keyOf(bytesOf(name)));
     const entries = this.#held.findEach(keys);

@@ -4,8 +4,8 @@
  * Field expiries are kept in a separate sorted set, so expired fields can be counted without reading them. Expired fields stay stored until
  * a write removes them, and `hideExpired` hides them. Exports do not call `hideExpired`, so they see all fields.
  *
- * If every field has an expiry, the stored record is set to expire with the last field. After that time, the store treats the hash like any
- * other expired key. Since this overwrites any expiry that a client set on the key, the key's expiry is saved inside the hash (`HashEnd`).
+ * If every field has an expiry, the stored record expires at the latest of those times. The store then treats the hash like any other
+ * expired key. In this case the key's own expiry (`EXPIRE`) is saved inside the hash, in `HashEnd`.
  *
  * A hash with field expiries needs cluster compatibility level 5, and is stored as follows (an expiry of 0 means none):
  *
@@ -40,10 +40,10 @@ const removedPerWrite = 16;
 
 export class Hash extends NamedCollection<BinaryText> {
   readonly kind = 'hash';
-  /** Defined only if the stored record expires together with the last field to expire. */
+  /** Defined only if the stored record's expiry is the latest field expiry. */
   end: HashEnd | undefined;
   #expiries: SortedSet | undefined;
-  /** Fields that expire at or before this time are hidden. `#hidden` counts them. They sort first in `#expiries`. */
+  /** Fields that expire at or before this time are hidden. They are the first `#hidden` elements of `#expiries`. */
   #hiddenUpToMs = 0;
   #hidden = 0;
   #expiriesSet = 0;
@@ -235,7 +235,7 @@ export class Hash extends NamedCollection<BinaryText> {
     for (const item of items) if (!hidden.has(nameOf(item))) yield item;
   }
 
-  /** The fields by index. Deletes the hidden fields first, since they would otherwise occupy indexes. */
+  /** The fields, accessible by index. Deletes the hidden fields first, so that they do not occupy positions. */
   override get elements(): Positioned<Field> {
     this.#removeHidden(Infinity);
     return super.elements;

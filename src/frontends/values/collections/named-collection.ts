@@ -1,6 +1,6 @@
 /**
- * The base class of collections with named elements: hashes, sets and sorted sets. A small collection is a map in insertion order;
- * a large collection is a tree ordered by the hashes of the names.
+ * The base class of collections with named elements: Redis hashes, sets and sorted sets. A small collection is a map in insertion order. A
+ * large collection is a B+tree, ordered by a hash code of each name.
  */
 
 import { PageTree, noPages } from '../../../core/pages/page-tree.ts';
@@ -36,7 +36,7 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
     this.#treeSize = isShort ? 0 : (content[0]?.length ?? 0);
   }
 
-  /** The elements of a large collection. A small collection never creates its tree. */
+  /** The tree of a large collection. It is created lazily, so a small collection never allocates one. */
   get #tree(): EditedTree {
     return (this.#editedTree ??= new EditedTree(undefined, hashedNames));
   }
@@ -141,8 +141,9 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   }
 
   /**
-   * Returns about `count` elements, starting at the name hash `hash`. Elements with the same name hash are returned together. An element
-   * that exists throughout the scan is always found, even if the collection becomes a tree meanwhile, since its hash does not change.
+   * Returns about `count` elements, in order of their names' hash codes, starting at `hash`. Elements with the same hash code are returned
+   * together. Hash codes never change, so a scan finds every element that exists throughout it, even if the collection is converted to a
+   * tree.
    */
   scan(hash: number, count: number): ScanPart<Named<Value>> {
     if (this.#short !== undefined) return scanMap(this.#short, hash, count);
