@@ -1,6 +1,6 @@
 /**
- * Maps the keys of a request to records: a key group is one record, and so is each key without a group. All reads and updates, of one key
- * or many, use this mapping.
+ * Maps the keys of a request to the records that store them. All keys of a key group share one record, and each ungrouped key has its own
+ * record. Both single-key and multi-key requests use this mapping.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -35,30 +35,37 @@ export interface Groups {
   readonly treeOf: (records: KeysToChange, group: Uint8Array) => GroupTree;
 }
 
-/** The answer of a request. For a key in a group it includes the key's own version, which differs from that of the record. */
+/**
+ * The result of a request. For a grouped key, `dot` is the key's own version id, which may differ from the version id of the group's
+ * record.
+ */
 export interface Told<Answer> {
   readonly answer: Answer;
   readonly dot?: Dot | undefined;
 }
 
-/** The state of a group that is kept across all runs of a request. */
+/** A request's state for one group. It is kept across all runs of the request's change function. */
 interface GroupOfRequest {
   readonly record: Uint8Array;
   readonly doubts: OutsideDoubts;
-  /** Keys that had no value when they were last read. A change function that pauses and resumes reads each key only once. */
+  /**
+   * Keys that had no value when last read. They are remembered because a change function that resumes after a pause does not reread them.
+   */
   readonly absent: Set<Uint8Array>;
 }
 
-/** The records of one request. */
+/** Tracks the records that one request accesses. */
 export class RecordsOfRequest {
   readonly groups: Groups;
-  /** The first key of the request, its group and its record. */
+  /** The first key of the request. `group` and `record` refer to this key. */
   readonly key: Uint8Array;
   readonly group: Uint8Array | undefined;
   readonly record: Uint8Array;
-  /** Whether the request has asked for another record. */
+  /** Whether the request has accessed any record other than `record`. */
   hasOthers = false;
-  /** Whether the request has used a key group before groups were enabled. Its caller may have caught that error and continued. */
+  /**
+   * Whether the request accessed a key group before groups were enabled. A flag is needed because the change function may catch the error.
+   */
   isTooEarly = false;
   readonly #mayHaveOthers: boolean;
   #ofGroups: Map<string, GroupOfRequest> | undefined;
@@ -72,24 +79,26 @@ export class RecordsOfRequest {
     this.#mayHaveOthers = records === 'any';
   }
 
-  /** Whether the first key has joined a group while the request waited. The request must then restart. */
+  /** Whether the first key has joined a group since the request started. The request must then restart. */
   get isOutdated(): boolean {
     return this.group === undefined && this.groups.groupOf(this.key) !== undefined;
   }
 
-  /** Whether keys may be stored outside of their groups. Results are then invalid until `takeIn` has migrated those keys. */
+  /** Whether some accessed keys may still be stored outside their groups. If so, the request must call `takeIn` and run again. */
   get isInDoubt(): boolean {
     return this.#ofGroups !== undefined && [...this.#ofGroups.values()].some(({ doubts }) => doubts.isAny);
   }
 
-  /** Migrates the keys that may be outside of their groups. Resolves to a refusal if that fails. */
+  /** Migrates the accessed keys that may still be stored outside their groups. Resolves to a refusal if the migration fails. */
   async takeIn(): Promise<Refusal | undefined> {
     const all = [...(this.#ofGroups?.values() ?? [])];
     const problems = await Promise.all(all.map(({ doubts }) => doubts.settle(this.groups.outside)));
     return problems.find((problem) => problem !== undefined);
   }
 
-  /** The group of a key. Throws `BAD_REQUEST` for a key in another record, if the request is limited to one record. */
+  /**
+   * Returns the state of the key's group, if any. Throws `BAD_REQUEST` if the request is limited to one record and the key is in another.
+   */
   groupOf(key: Uint8Array): GroupOfRequest | undefined {
     const group = key === this.key ? this.group : this.groups.groupOf(key);
     if (equalBytes(group ?? key, this.record)) return group && (this.#ofFirst ??= this.#groupNamed(group));
@@ -123,7 +132,7 @@ export class KeysInRecords {
   readonly #time: TimeBounds;
   #trees: Map<GroupOfRequest, GroupTree> | undefined;
 
-  /** `valueOf` returns the values of records. */
+  /** `valueOf` returns the value of a whole record, given the record's key. */
   constructor(request: RecordsOfRequest, valueOf: KeysToChange, time: TimeBounds) {
     this.#request = request;
     this.#valueOf = valueOf;
@@ -150,13 +159,13 @@ export class KeysInRecords {
     return value;
   }
 
-  /** Throws `NOT_READY` if the clocks can't determine whether the value has expired. */
+  /** Returns the value unless it has expired. Throws `NOT_READY` if clock uncertainty makes that impossible to decide. */
   #unexpired(value: HeldValue | undefined): HeldValue | undefined {
     if (value === undefined || value.isUnreadable === true || value.expiresAtMs === 0) return value;
     return hasPassed(value.expiresAtMs, this.#time) ? undefined : value;
   }
 
-  /** Translates changes of keys into changes of their records. Throws for a value that is not allowed in a group. */
+  /** Translates changes to keys into changes to their records. Throws if a value is not allowed in a group. */
   translate<Answer>({ changes, answer }: DecisionOnKeys<Answer>, dot: Dot): DecisionOnKeys<Told<Answer>> {
     const { key, group } = this.#request;
     const told = group && { answer, dot: isAnyChange(changes) ? dot : this.#held(key)?.dot };
@@ -191,7 +200,7 @@ export class KeysInRecords {
     return ofRecords;
   }
 
-  /** The pages of a large collection belong to its record, so a collection that moves to another record is copied whole. */
+  /** The B+tree pages of a large collection belong to its record, so moving the collection to another record copies all its pages. */
   #atHome({ key, change }: KeyChange, record: Uint8Array): KeyChange {
     if (change.kind !== 'put-trees') return { key, change };
     const [home] = this.#valueOf(record)?.trees ?? [];
@@ -211,5 +220,8 @@ export class KeysInRecords {
 
 function ofNoGroup(key: Uint8Array): StoreError {
   const name = new TextDecoder().decode(key.subarray(0, 128));
-  return new StoreError('BAD_REQUEST', `"${name}" is not in the group of the other keys`);
+  return new StoreError(
+    'BAD_REQUEST',
+    `"${name}" is not in the same key group as the other keys of the request`,
+  );
 }

@@ -1,4 +1,7 @@
-/** Wires up a node's key groups: their configuration, the requests for their keys, and the task that migrates existing keys. */
+/**
+ * Wires up a node's key groups (sets of keys that are stored in one record): their configuration, request handling, and the background task
+ * that migrates existing keys into their groups.
+ */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
@@ -26,12 +29,12 @@ export interface NodeGroupsOptions {
   readonly records: RecordRequests;
   readonly keys: GroupKeys;
   readonly store: Pick<Store, 'listDamaged' | 'branches'>;
-  /** `file` holds the settings of the nodes file, `config` those in force. */
+  /** The settings from the nodes file. `config` returns the settings that are currently in effect. */
   readonly file: NodeConfig;
   readonly config: () => NodeConfig;
   readonly node: Pick<NodeApi, 'members' | 'messages' | 'operator' | 'peers'>;
   readonly isUp: (node: NodeId) => boolean;
-  /** Whether the cluster is new, as far as this node has heard. */
+  /** Whether the cluster is newly created, as far as this node knows. */
   readonly isNew: () => boolean;
   readonly clock: Clock;
   readonly observer: Observer;
@@ -76,12 +79,12 @@ export class NodeGroups extends GroupedKeys {
     });
   }
 
-  /** Also reports the changed keys to nodes that listen (pubsub/key-notifications.ts). */
+  /** Also sends notifications about the changed keys to subscribed nodes (pubsub/key-notifications.ts). */
   override changeTogether<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
     return this.#options.node.messages.keyNews.changeTogether(request, (told) => super.changeTogether(told));
   }
 
-  /** Also records the keys that are read as recently used. */
+  /** Also marks the keys that it reads as recently used. */
   override async readTogether(request: Parameters<NodeApi['readTogether']>[0]): Promise<ReadTogether> {
     const read = await super.readTogether(request);
     if (read.kind !== 'read') return read;
@@ -89,8 +92,8 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /**
-   * Applies a write that arrived late, after its key joined a group, unless the key has since been written or deleted in the group.
-   * Resolves to whether the write has been dealt with, which is always true for a key without a group.
+   * Applies a late write, which arrived after its key had joined a group. The write is dropped if the key has since been written or deleted
+   * in the group. Resolves to false if the write must be retried, which never happens for an ungrouped key.
    */
   replay(write: StoredRecord): Promise<boolean> {
     const group = this.groupOf(write);
@@ -102,17 +105,18 @@ export class NodeGroups extends GroupedKeys {
     return await this.withBranchesOfGroups(await coordinateBranches(nodeContext, this.#options.store));
   }
 
-  /** Whether a new cluster still waits for the groups of its nodes file. */
+  /** Whether the cluster is new and has not yet enabled the groups that its nodes file defines. */
   get areAwaited(): boolean {
     return this.#keys.areAwaited;
   }
 
-  /** Applies the groups that are in force. */
+  /** Applies the group settings of the current cluster configuration. */
   follow(config: NodeConfig, { level }: Pick<PlacementTable, 'level'>): void {
     const { groups = [], wholeGroups = [] } = level >= levelFor.groups ? config : {};
     const { file, isNew } = this.#options;
     const { groups: wanted = [] } = file;
-    // An existing cluster serves without these groups until they are enabled.
+    // Only a new cluster waits for the groups in its nodes file. An existing cluster treats their keys as ungrouped until the groups are
+    // enabled.
     if (groups.length === 0 && wanted.length > 0 && isNew()) this.#keys.follow(wanted, [], true);
     else this.#keys.follow(groups, wholeGroups);
     this.#beganAtMs = this.#options.clock.monotonicNow();
@@ -134,7 +138,7 @@ export class NodeGroups extends GroupedKeys {
     return possible ? spare : node.peers().every(({ up, hintsPending }) => up && hintsPending === 0);
   }
 
-  /** Whether the group settings have been in force for the maximum time that a write and its hints may be in flight. */
+  /** Whether the group settings have been in effect for longer than any write or hint can be in flight. */
   #hasWaited(): boolean {
     const { clock, file } = this.#options;
     return clock.monotonicNow() - this.#beganAtMs >= underWayMs(file.timing);

@@ -1,21 +1,21 @@
 /**
- * Migrates keys that were written before their key group was configured, and are still stored "outside", in records of their own. A key is
- * migrated when a client uses it, or by `group-intake.ts`.
+ * Migrates keys into their key group (a set of keys stored in one record). A key that was written before its group was configured is still
+ * stored "outside", in a record of its own. A key is migrated when a client uses it, or by `group-intake.ts`.
  *
- * A key may be outside if its group lacks it, or if its entry has the `mayBeOutside` flag. The migration works like this:
+ * A key may be outside if its group has no entry for it, or if that entry has the `mayBeOutside` flag. The migration has these steps:
  *
- * 1. A key that is in neither place has no value.
+ * 1. If the key is neither in the group nor outside, it has no value, and there is nothing to migrate.
  * 2. Otherwise the group stores a marker that the key is being migrated.
- * 3. The outside value is rewritten in place, so that no atomic update from before the group can take effect later.
- * 4. The value replaces the marker. A concurrent, slower migration then finds its marker gone, and stops.
- * 5. The key is deleted outside.
+ * 3. The outside value is rewritten under a new Paxos ballot, so that no earlier atomic update can still take effect.
+ * 4. The value replaces the marker. A slower, concurrent migration of the key then finds the marker gone, and stops.
+ * 5. The outside record is deleted.
  *
  * A migration does not count as a write: the entry in the group and the tombstone outside both keep the value's write times. A late write
- * from a hint is compared with the key's entry (`replay`), so the group keeps an entry for every key that was written in it, even a deleted
- * or expired key, until the migration is complete (group-tree.ts).
+ * (a hint that is delivered after the migration) is compared with the key's entry; see `replay`. The group therefore keeps entries even for
+ * deleted and expired keys, until all keys have been migrated (group-tree.ts).
  *
- * compat(level 4): earlier releases let a group expire with its entries. So before a key is deleted or gets an expiry in its group, it is
- * deleted outside at the current time, even if nothing is stored there. A late write then loses to that tombstone.
+ * compat(level 4): earlier releases let a group expire with its entries. So before a grouped key is deleted or gets an expiry, a tombstone
+ * with the current time is written to its outside record, even if no value is stored there. A late write then loses to that tombstone.
  */
 
 import { countWithin, equalBytes } from '../../core/bytes.ts';
@@ -51,9 +51,9 @@ import type { ChangedAt, GroupTree, KeyPlace } from './group-tree.ts';
 export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
   readonly requests: ClientRequests;
   readonly changeRecords: NodeApi['changeTogether'];
-  /** See `NodeApi.supportsTransactions`. While it is false, an update has only one record. */
+  /** See `NodeApi.supportsTransactions`. While it returns false, an update may access only one record. */
   readonly supportsTransactions: () => boolean;
-  /** Whether the compatibility level allows a write time in the entries of groups. */
+  /** Whether the cluster's compatibility level allows group entries to store write times. */
   readonly storesWriteTimes: () => boolean;
   readonly pagesOf: (record: StoredRecord | undefined) => TreePages | undefined;
 }
@@ -70,7 +70,7 @@ export interface OutsideKeysOptions {
 /** The write times of a key's entry after its migration, or why the migration failed. */
 type Moved = Pick<KeyPlace, 'times'> | Refusal;
 
-/** The write times of a key without any record. */
+/** The write times of a key that has never been written. */
 export const neverWritten = { written: { wallMs: 0, counter: 0 } };
 
 export class OutsideKeys {
@@ -81,8 +81,8 @@ export class OutsideKeys {
   }
 
   /**
-   * Migrates a key. Resolves to undefined once it has no value outside of its group, or to a refusal. A late write that the group lacks
-   * stays outside until `replay` applies it, unless `isFinal` is set: the outside record is then always deleted.
+   * Migrates a key. Resolves to undefined on success, or to a refusal. If a late write has reached the outside record but not the group,
+   * that record is kept until `replay` applies the write. With `isFinal`, the outside record is always deleted.
    */
   async takeIn(group: Uint8Array, key: Uint8Array, isFinal = false): Promise<Refusal | undefined> {
     const first = await this.#options.read({ key });
@@ -92,15 +92,18 @@ export class OutsideKeys {
     return await this.#deleteOutside(key, isFinal ? 'now' : moved.times?.written);
   }
 
-  /** Migrates a key that a request uses. `ends` means that the request deletes the key or gives it an expiry. */
+  /** Migrates a key that a request accesses. `ends` is true if the request deletes the key or gives it an expiry. */
   takeInForRequest(group: Uint8Array, key: Uint8Array, ends: boolean): Promise<Refusal | undefined> {
-    // The request may still fail, so from level 5 on, nothing that it does outside may supersede a late write.
+    // From compatibility level 5 on, the outside record is not deleted unconditionally. The request may still fail, and the tombstone would
+    // then wrongly supersede a late write.
     return this.takeIn(group, key, ends && !this.#options.records.storesWriteTimes());
   }
 
   /**
-   * Applies a late write to the group, if it wins over the key's entry. Resolves to whether the write has been dealt with. A round on the
-   * key's own record must have seen the write first, because a key that the group lacks is migrated from there.
+   * Applies a late write to the group, if the write wins over the key's entry. Resolves to false if the write must be retried.
+   *
+   * The caller must first replay the write on the key's outside record, in a Paxos round. If the group has no entry for the key, the
+   * migration later copies the value from that record.
    */
   async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
     const key = keyOf(write);
@@ -113,16 +116,16 @@ export class OutsideKeys {
       if (replayed.kind !== 'done') return false;
       const { takenInAs, isHere } = replayed.answer;
       if (takenInAs === undefined) {
-        // The entry now supersedes or contains the write, so scans must not list its copy outside.
+        // The group's entry now contains or supersedes the write. Delete the outside copy, so that scans do not list it.
         const isCopied = isHere && !write.tombstone && !equalBytes(key, group);
         return !isCopied || (await this.#deleteOutside(key, writtenTime(write.version.dot))) === undefined;
       }
-      // The migration may have read the value from before the late write.
+      // A migration of the key is in progress, and may have read the value before the late write arrived. Finish the migration, then retry.
       if ('code' in (await this.#replaceNote(group, key, takenInAs))) return false;
     }
   }
 
-  /** Deletes the key's own record, unless it was written after `written`. */
+  /** Deletes the key's outside record, unless the record was written after the time `written`. */
   async #deleteOutside(key: Uint8Array, written: HlcTime | 'now' | undefined): Promise<Refusal | undefined> {
     const deletion = (held: HeldValue | undefined): Change => {
       if (written === 'now') return { kind: 'delete' };
@@ -145,7 +148,7 @@ export class OutsideKeys {
     return takenInAs === undefined ? noted.answer : await this.#replaceNote(group, key, takenInAs);
   }
 
-  /** Replaces the migration marker by the value that is stored outside. */
+  /** Replaces the migration marker with the value that is stored outside. */
   async #replaceNote(group: Uint8Array, key: Uint8Array, takenInAs: Dot): Promise<Moved> {
     const { read, records } = this.#options;
     const last = await this.#changeRecord({
@@ -156,7 +159,8 @@ export class OutsideKeys {
     if (last.kind !== 'done') return refusalFor(last);
     const found = await read({ key });
     if (found.kind === 'unavailable') return refusalFor(found);
-    // A value that has expired only by this node's clock is still migrated: it may be a lease.
+    // Migrate the value even if it has expired by this node's clock. The clock may be ahead, and the value may be a lease that is still
+    // held.
     const isThere = found.kind === 'found' || last.answer !== undefined;
     const content = isThere ? valueRead(found, 0, records.pagesOf(found.record)) : undefined;
     const problem =
@@ -177,7 +181,9 @@ export class OutsideKeys {
     return replaced.kind === 'done' ? replaced.answer : refusalFor(replaced);
   }
 
-  /** Copies a large collection into the marker of its key. Each update copies one part, so the collection can have any size. */
+  /**
+   * Copies a large collection into its key's migration marker. The copy is split over several updates, so the collection can have any size.
+   */
   async #copyTrees(
     group: Uint8Array,
     key: Uint8Array,
@@ -189,7 +195,7 @@ export class OutsideKeys {
     for (const [index, length] of lengths.entries()) {
       let start = 0;
       do {
-        // The pages of earlier parts need not stay in memory.
+        // Use a fresh page loader for each part, so that the pages of earlier parts can be freed.
         const pages = records.pagesOf(record);
         const tree = pages?.trees[index];
         const read = await withPages(pages, () => tree && entriesFrom(tree, start, valueBytesMax()));
@@ -212,7 +218,7 @@ export class OutsideKeys {
     decide: (tree: GroupTree, dot: Dot) => { readonly change: Change; readonly answer: Answer },
   ): Promise<ChangeOutcome<Answer>> {
     const { treeOf, records } = this.#options;
-    // Later updates must not get an earlier version than the migrated key.
+    // `isLatest` ensures that later updates of the group get newer versions than the migrated key has.
     return records.changeRecords({
       key: group,
       isLatest: true,
@@ -228,15 +234,15 @@ export class OutsideKeys {
   }
 }
 
-/** The keys of one request that may be outside of their group. The request restarts once they are migrated. */
+/** Tracks the keys of one request that may still be outside their group. The request restarts once they are migrated. */
 export class OutsideDoubts {
   readonly #group: Uint8Array;
   readonly #isWhole: boolean;
-  /** The migrated keys, by their bytes as text. True if they may also be removed from the group. */
+  /** The keys that have been migrated. The map's value is true if the migration also prepared the key for a delete or an expiry. */
   readonly #settled = new Map<string, boolean>();
   readonly #open = new Map<string, { readonly key: Uint8Array; readonly ends: boolean }>();
 
-  /** `isWhole` means that the migration is complete, so no key is outside. */
+  /** `isWhole` is true if the migration is complete, so that no key is outside. */
   constructor(group: Uint8Array, isWhole: boolean) {
     this.#group = group;
     this.#isWhole = isWhole;
@@ -246,18 +252,18 @@ export class OutsideDoubts {
     return this.#open.size > 0;
   }
 
-  /** Registers a key that is read, if it may be outside. */
+  /** Registers a key for migration if the request reads it and it may be outside. */
   onRead(tree: GroupTree, key: Uint8Array): void {
     if (!this.#isWhole && !tree.isHere(key)) this.#doubt(key, false);
   }
 
-  /** Registers the changed keys that may be outside. Returns `mayBeOutside` for `GroupTree.changed`. */
+  /** Registers changed keys for migration where necessary. Returns the `mayBeOutside` callback for `GroupTree.changed`. */
   onChange(tree: GroupTree, changes: readonly KeyChange[]): ChangedAt['mayBeOutside'] {
     if (this.#isWhole) return undefined;
-    // A read that found nothing outside does not clear the flag, since a hinted write may still arrive there.
+    // A read that found no outside value does not clear the `mayBeOutside` flag, since a hint may still write to the outside record.
     const mayBeOutside = (key: Uint8Array): boolean =>
       this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside;
-    // An old value outside must not reappear when the key is deleted, or when the whole group expires with it.
+    // An old outside value must not reappear when the key is deleted, or when the key and its whole group expire.
     const ends = (change: Change): boolean =>
       change.kind === 'delete' || (change.kind !== 'keep' && (change.expiresAtMs ?? 0) > 0);
     for (const { key, change } of changes)
@@ -267,7 +273,7 @@ export class OutsideDoubts {
 
   #isOpen(key: Uint8Array, ends: boolean): boolean {
     const settled = this.#settled.get(keyText(keyBytes(key)));
-    // The record under the name of the group is the group itself.
+    // A key with the same name as its group has no outside record, because that name belongs to the group's record.
     return !equalBytes(key, this.#group) && (settled === undefined || (ends && !settled));
   }
 
@@ -287,7 +293,7 @@ export class OutsideDoubts {
   }
 }
 
-/** The value that a read found. For a key that formerly kept siblings, the newest sibling. */
+/** The value that a read found. If the key still has siblings (concurrent versions) from an earlier configuration, returns the newest. */
 export function valueRead(
   read: Exclude<ReadOutcome, { readonly kind: 'unavailable' }>,
   nowMs: number,
@@ -299,7 +305,10 @@ export function valueRead(
   return { ...held, value, contentType, expiresAtMs };
 }
 
-/** Some entries from a position on, with their values. Together they have at most `bytesMax` bytes, unless the first alone is larger. */
+/**
+ * Reads a batch of entries and their values from position `start`. The batch has at most `bytesMax` bytes, unless its first entry alone is
+ * larger.
+ */
 function entriesFrom(tree: PageTree, start: number, bytesMax: number): readonly Entry[] {
   const entries = tree.slice(start, start + replicaLimits.entriesCopiedAtOnce);
   const bytesOf = ({ key, value }: (typeof entries)[number]): number =>
@@ -317,9 +326,9 @@ function problemOf(outcome: ReadOutcome | ChangeOutcome<unknown>): Refusal | und
   return hasFailed ? refusalFor(outcome) : undefined;
 }
 
-/** A failed migration is a refusal, because the client's own request has not started yet. */
+/** A failed migration is reported as a definite refusal, because the client's own request has not started yet. */
 function refusalFor(outcome: Refusal | { readonly kind: 'repeated' }): Refusal {
-  assert('code' in outcome, 'a move names no earlier attempts');
+  assert('code' in outcome, 'a key migration must not be reported as a repeat of an earlier attempt');
   return {
     code: outcome.code,
     message: `the key could not be migrated into its key group: ${outcome.message}`,

@@ -2,8 +2,8 @@
  * A cache of recently read B+tree pages. Every read of a tree goes through its inner pages, and without the cache a node that is not a
  * replica of the key would fetch them each time. Pages are immutable, so the cache needs no invalidation.
  *
- * The cache key includes the tree, because page names are unique only within one tree. They are derived from the version id, which all keys
- * of a multi-key transaction share.
+ * The cache key includes the tree, because page names are unique only within one tree. Names are derived from the version id, which all
+ * keys of a multi-key transaction share.
  */
 
 import { PageMap } from '../../core/pages/page-map.ts';
@@ -16,7 +16,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 const innerMax = 4_096;
 /** Maximum cached leaf pages. Enough for the hot leaves of a few requests. */
 const leavesMax = 1_024;
-/** The maximum size of a cached page. Only pages with large entry names or values exceed it. */
+/** Pages larger than this are not cached. Only pages with large entry names or values are affected. */
 const bytesMax = 2_048;
 /** Cached pages are copied into slabs of this size, since allocating a separate array for each page would cost more than decoding it. */
 const slabBytes = 64 * 1024;

@@ -27,7 +27,7 @@ export interface PageExchangeOptions extends Pick<
   'config' | 'placement' | 'calls' | 'isUp' | 'checksum' | 'observer'
 > {
   readonly pages: PageStore;
-  /** Former members, which may come back with pages that no other node has. */
+  /** Former members. One of them may come back online with pages that no other node has. */
   readonly removed: readonly NodeId[];
   /** The peers in other regions. A region that replicates a record to this one also has that record's pages. */
   readonly beyond?: Pick<RegionPeers, 'heard' | 'isUp'> | undefined;
@@ -56,7 +56,7 @@ export class PageExchange implements PageSources {
     return pagesOfTree(record, this);
   }
 
-  /** Replies to a peer with those of the requested pages that this node has. Never rejects. */
+  /** Handles a peer's request for pages. The reply omits pages that this node does not have. Never rejects. */
   async answer({ tree, names }: Pick<GetPagesRequest, 'tree' | 'names'>): Promise<PagesReply> {
     const records: StoredRecord[] = [];
     let bytes = 0;

@@ -31,9 +31,9 @@ export const treesFromBytes = 8_192;
  */
 const decodedMax = 1_024;
 
-/** The number of loads that a command needs to get from the root to a leaf. Prefetching starts only after this many loads. */
+/** The number of `load` calls that a command needs to get from the root to a leaf. Prefetching starts only after this many calls. */
 const loadsWithoutMore = 3;
-/** The maximum number of pages that one load prefetches: about 8 MiB. */
+/** The maximum number of pages that one `load` call prefetches (about 8 MiB). */
 const morePagesMax = 8_192;
 
 /** The sources of pages: the local disk, the cache and other nodes. */
@@ -77,7 +77,7 @@ export class TreePages implements PageSource {
     return this.value.roots.map((root) => new PageTree(root, this, this.#sources.limits));
   }
 
-  /** Returns a `TreePages` for the nested trees of one entry of this value. It has the roots of `trees`, and the same page sources. */
+  /** Returns a `TreePages` for `trees`, which are nested in one entry of this value. The result shares this object's page sources. */
   within(trees: readonly PageTree[]): TreePages {
     const value = { began: this.value.began, roots: trees.map(({ root }) => root) };
     return new TreePages({ name: this.name, value, sources: this.#sources });
@@ -106,7 +106,7 @@ export class TreePages implements PageSource {
     return this.#missing.size > 0;
   }
 
-  /** Loads the missing pages, from this disk or from other nodes. False if some page is unavailable. */
+  /** Loads the missing pages from the local disk or from other nodes. Returns false if a page is unavailable. */
   async load(): Promise<boolean> {
     const { store } = this.#sources;
     const missing = this.#missing.values();
@@ -120,7 +120,7 @@ export class TreePages implements PageSource {
     return missing.every((name) => this.#decoded.has(name));
   }
 
-  /** Pages to prefetch: those that follow the missing pages in tree order and are not in memory, wrapping around to the start. */
+  /** Selects up to `count` unloaded pages to prefetch. The search starts after the first missing page, in tree order, and wraps around. */
   #behindMissing(count: number): Iterable<PageName> {
     const found = new PageMap<PageName>();
     let isBehind = false;

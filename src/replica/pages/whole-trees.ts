@@ -27,7 +27,7 @@ import { pagesPerRequest } from '../../protocol/page-messages.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { PageSources } from './tree-pages.ts';
 
-/** The maximum number of trees whose last whole version is remembered. Knowing that version speeds up the check of the next version. */
+/** The maximum number of trees in `#stored`. Remembering a tree's last whole version speeds up the check of its next version. */
 const storedMax = 1_024;
 
 /** Access to pages in the local store and on other nodes. */
@@ -39,9 +39,9 @@ type GivenPages = Pick<PageMap<StoredRecord>, 'get' | 'has'>;
 export class WholeTrees {
   readonly #exchange: PageSupply;
   readonly #checksum: Checksum;
-  /** Partitions that this node is still fetching, but for which it already accepts only whole trees. */
+  /** Partitions in the second, strict pass: this node is still fetching them, but already accepts only whole trees. */
   readonly #strict = new Set<number>();
-  /** The last whole version stored locally for each tree, least recently written first. */
+  /** For each tree, the id of the last whole version that was stored locally. The least recently written tree comes first. */
   readonly #stored = new Map<TreeName, Dot>();
   /** The latest `fill` in flight for each tree. */
   readonly #filling = new Map<TreeName, Promise<boolean>>();
@@ -55,7 +55,7 @@ export class WholeTrees {
     return this.#strict.has(partition);
   }
 
-  /** Whether all pages of a version are stored here or are among `pages`. True for a version that is not a tree. */
+  /** Whether every page of a version is either stored locally or included in `pages`. True for a version that is not a tree. */
   isWhole(record: StoredRecord, pages: readonly RunPage[] = []): boolean {
     if (record.isIntent) return possibleRecords(record).every((each) => this.isWhole(each, pages));
     if (!record.isTree) return true;
@@ -73,7 +73,7 @@ export class WholeTrees {
     return roots.every((root) => namesInBytes(root, from).every(isHere));
   }
 
-  /** Records that this node has stored `record` and all its pages. */
+  /** Notes that this node has stored `record` and all its pages. */
   noteStored(record: StoredRecord): void {
     if (record.isIntent) for (const each of possibleRecords(record)) this.noteStored(each);
     if (!record.isTree) return;

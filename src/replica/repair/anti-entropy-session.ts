@@ -1,6 +1,7 @@
 /**
- * One anti-entropy session with one peer. In each shared partition, the session fetches the versions that this node lacks, out of those
- * that the peer held when the session started. If it can't fetch them all, it reports the partition as unfinished.
+ * One anti-entropy session with one peer. In each shared partition, the session fetches the versions that this node lacks. Only the
+ * versions that the peer held at the start of the session are required. If the session can't fetch them all, it reports the partition as
+ * unfinished.
  *
  * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself. An interrupted
  * session starts over, and skips the subtrees that are already equal. Fetched records are validated and merged like any other records.
@@ -35,7 +36,7 @@ import { dropStrays } from '../floor/floor-adoption.ts';
 /** The time that a write normally needs to reach all replicas, including hints and retries. Younger versions may still be in flight. */
 export const settleMs = 1_000;
 
-/** These errors mean that this node can't store anything at present, so the session should stop fetching. */
+/** Error codes that mean that this node can't store anything at present, so the session should stop fetching. */
 const ownTroubles: ReadonlySet<ErrorCode> = new Set([
   'DISK_FULL',
   'DISK_WRITE_FAILED',
@@ -54,8 +55,8 @@ export interface PartitionResult {
   /** Whether the peer vouched for the partition. */
   readonly theirs: Vouched;
   /**
-   * True if the peer lacks versions. This is inferred when there was nothing to fetch, but the nodes still differ in versions older than
-   * the cutoff (`settleMs`).
+   * True if the peer lacks versions that this node has. The session infers this when it found nothing to fetch, yet the two nodes differ in
+   * versions older than `settleMs`.
    */
   readonly isOwnerBehind: boolean;
 }
@@ -81,7 +82,7 @@ export class AntiEntropySession {
   readonly #exchange: OwnerExchange;
   readonly #progress: SessionProgress;
   readonly #signal: AbortSignal;
-  /** Partitions with records that could not be fetched or were refused. */
+  /** Partitions that are unfinished, because some of their records could not be fetched or stored. */
   readonly #failed = new Set<number>();
   /** The compared partitions for which the peer vouches. */
   readonly #vouchedByPeer = new Set<number>();
@@ -154,7 +155,7 @@ export class AntiEntropySession {
 
   /**
    * Drops "strays": local versions that are older than the tombstone GC watermark, and that the peer does not have. Their keys were deleted
-   * long ago, and the versions survived only because this node's disk was out of date. They must be dropped before this node vouches for
+   * long ago, and the versions survived only because this node's disk was out of date. Strays must be dropped before this node vouches for
    * the partition again.
    */
   async #dropStrays(partition: number, theirs: Vouched): Promise<void> {
@@ -245,7 +246,8 @@ export class AntiEntropySession {
         const own = await (sparse
           ? heldUnderTokens(store, tokens, giveWay)
           : heldInRanges(store, before, giveWay));
-        // Fetch older versions too if one of them may be a key group that a later blind write hides (`#conflictsWithGroup`).
+        // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that is hidden here
+        // by a later blind write (see `#conflictsWithGroup`).
         const wantsOlder = scope.upToMs === undefined && !this.#parts.nodeContext.groupKeys.isWhole;
         walk.onVersions({ own: wantsOlder ? [] : own, theirs: versions, rest: from, sparse });
         return;
@@ -344,8 +346,10 @@ export class AntiEntropySession {
   }
 
   /**
-   * Whether a fetched record and the stored version are a key group and a later blind write of the key with the group's name, in either
-   * order. A replica that missed the creation of the group may hold such a write. If this node vouched with the write in place of the group,
+   * Detects a conflict between a key group (a set of keys stored in one record) and a later blind write to the key that has the group's
+   * name. One of the two is the fetched record, and the other is the local version.
+   *
+   * A replica that missed the creation of the group may hold such a write. If this node kept the write and then vouched for the partition,
    * a Paxos quorum could miss the group and lose all its keys.
    */
   #conflictsWithGroup(fetched: StoredRecord, refusal: RefusedRecord | undefined): boolean {
@@ -356,8 +360,8 @@ export class AntiEntropySession {
   }
 
   /**
-   * Leaves the partition unfinished, and starts a Paxos round in which the other replicas resolve the conflict. Does nothing if the peer is
-   * being rebuilt too: the round would have no quorum, and both nodes would wait forever.
+   * Leaves the partition unfinished, and starts a Paxos round so that the other replicas resolve the conflict. Does nothing if the peer is
+   * also being rebuilt, because the round would have no quorum and both nodes would wait forever.
    */
   #awaitRound(key: StoredRecord, partition: number): void {
     if (!this.#vouchedByPeer.has(partition)) return;

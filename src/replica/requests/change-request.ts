@@ -1,7 +1,8 @@
 /**
  * Types for atomic updates (read-modify-write). No other write to the key can occur between an update's read and its write.
  *
- * The coordinator runs the update's change function, `decide`, on the newest value in a Paxos prepare quorum, and proposes the result.
+ * The coordinator reads the newest value from a quorum in the Paxos prepare phase. It then runs the update's change function, `decide`, on
+ * that value, and proposes the result.
  */
 
 import type { ErrorCode } from '../../core/errors.ts';
@@ -18,8 +19,8 @@ import type { WriteRequest } from './client-request.ts';
 export interface HeldValue {
   readonly value: Uint8Array;
   /**
-   * The page trees of a large collection; `value` then holds only their roots. Accessing a page that is not loaded throws `MissingPages`,
-   * and the change function runs again once the pages are loaded.
+   * The B+trees of a large collection; `value` then holds only their roots. Accessing a page that is not loaded throws `MissingPages`, and
+   * the change function runs again once the pages are loaded.
    */
   readonly trees?: readonly PageTree[] | undefined;
   readonly contentType: string;
@@ -34,13 +35,15 @@ export interface HeldValue {
    */
   readonly isVersion: (dot: Dot) => boolean;
   /**
-   * Returns true if this value was imported, and was originally written as the given version. Absent if the value's own dot shows the
-   * original version (core/record/former-dot.ts).
+   * Returns true if this value was imported, and had the given version id before the import. The method is absent if the original id can be
+   * derived from `dot` (core/record/former-dot.ts).
    */
   readonly isFrom?: (version: Dot) => boolean;
 }
 
-/** Wraps a version from a quorum read without Paxos. It has no version history, so `isVersion` matches only its own version id. */
+/**
+ * Builds a `HeldValue` from a quorum read that did not use Paxos. No version history is known, so `isVersion` matches only `version.dot`.
+ */
 export function heldOf(version: Omit<HeldValue, 'isVersion'>, trees?: HeldValue['trees']): HeldValue {
   const { value, contentType, expiresAtMs, dot } = version;
   return { value, trees, contentType, expiresAtMs, dot, isVersion: (seen) => compareDots(seen, dot) === 0 };
@@ -57,12 +60,12 @@ export type Change =
       readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
       /**
-       * True if only the expiry differs from the current value. A delete that arrives late, with an earlier timestamp, can still win over
-       * such an update (rule W5 in docs/internals/consensus.md).
+       * True if the update changes only the expiry. Such an update can lose to a delete that arrives late, even if the delete has an
+       * earlier timestamp (rule W5 in docs/internals/consensus.md).
        */
       readonly isExpiryOnly?: boolean;
     }
-  /** Stores a large collection as page trees. See `NodeApi.treesFromBytes`. */
+  /** Stores a large collection as B+trees. See `NodeApi.treesFromBytes`. */
   | {
       readonly kind: 'put-trees';
       readonly trees: readonly PageTree[];
@@ -72,8 +75,8 @@ export type Change =
       readonly isExpiryOnly?: boolean;
     }
   /**
-   * Deletes the key. `written` is the original write time of an imported value or delete. If it is set, the change has no effect on a key
-   * that has been written since that time.
+   * Deletes the key. For this and the other kinds, `written` is the original write time of an imported value or delete. If `written` is
+   * set, the change has no effect on a key that has been written since that time.
    */
   | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
 
@@ -83,7 +86,7 @@ export function changeTo({ value, trees, contentType, expiresAtMs }: HeldValue, 
   return trees === undefined ? { kind: 'put', value, ...others } : { kind: 'put-trees', trees, ...others };
 }
 
-/** The `Change` that is equivalent to a plain write (a write without Paxos). */
+/** The `Change` that is equivalent to a blind write (a write without Paxos). */
 export function changeOfWrite(
   write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
 ): Change {
@@ -95,10 +98,14 @@ export function changeOfWrite(
 }
 
 /**
- * The change function. It may run many times, and only the last run takes effect, so it must depend only on its arguments and have no side
- * effects. A run is discarded if the replicas turn out to hold another version, if the run looks up a key that is not yet in the
- * transaction, or if it needs tree pages that are not loaded. A slow function returns `unfinished` every few milliseconds, and is called
- * again.
+ * The change function. It may run many times, and only the last run takes effect. It must therefore depend only on its arguments and have
+ * no side effects. A run is discarded if:
+ *
+ * - the replicas turn out to hold another version;
+ * - the run looks up a key that is not yet in the transaction; or
+ * - the run needs B+tree pages that are not loaded.
+ *
+ * A slow function returns `unfinished` every few milliseconds, and is called again.
  *
  * `time` is the current time, for checking expiries and computing new ones. `dot` is the id of the version that the update creates.
  */
@@ -126,7 +133,10 @@ export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' 
   readonly isLatest?: boolean;
   /** True if the record is written under a new ballot even if nothing changes. The value keeps its original write time. */
   readonly isRewrite?: boolean;
-  /** Extra time, beyond the timeout, to find out whether an unconfirmed update was applied before reporting `unknown`. Defaults to 0. */
+  /**
+   * Extra time, beyond the timeout, for finding out whether an unconfirmed update was applied. After that, the outcome is `unknown`.
+   * Defaults to 0.
+   */
   readonly graceMs?: number | undefined;
 }
 
@@ -152,11 +162,12 @@ export interface HeldKeys {
 /** The values of several keys, as a change function sees them. */
 export interface KeysToChange extends HeldKeys {
   /**
-   * Returns an identifier for the stored values of all these keys. A slow change function may resume its work as long as the identifier is
-   * unchanged. Returns undefined if a value is not stored yet or can't be read. Absent if the change function must finish in one call.
+   * Returns a string that identifies the stored versions of all these keys, or undefined if a value is not stored yet or can't be read. A
+   * slow change function may resume its work as long as the string is unchanged. If the method is absent, the change function must finish
+   * in one call.
    */
   readonly versionOf?: (() => string | undefined) | undefined;
-  /** When a key was last written, even if it has no value now. Only available for the keys of records, not for keys inside a key group. */
+  /** Returns when a key was last written, even if it has no value now. Works only for whole records, not for keys inside a key group. */
   readonly writeTimesOf?: (key: Uint8Array) => WriteTimes | undefined;
 }
 
@@ -173,7 +184,7 @@ export interface ChangeTogetherRequest<Answer>
     Pick<ChangeRequest<Answer>, 'retryOf' | 'graceMs' | 'isLatest' | 'isRewrite'> {
   /** The first key. Per-key fields of the outcome refer to this key. */
   readonly key: Uint8Array;
-  /** The other keys, as far as they are known in advance. The update is fastest if all keys are in one key group. */
+  /** The other keys, if they are known in advance. The list may be incomplete. The update is fastest if all keys are in one key group. */
   readonly keys?: readonly Uint8Array[] | undefined;
   readonly decide: RepeatedDecision<KeysToChange, DecisionOnKeys<Answer>>;
 }

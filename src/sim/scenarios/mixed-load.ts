@@ -26,8 +26,8 @@ const besideMicros = 12 * second;
 const levelWithinMicros = 60 * second;
 const cachePrefix = 'mixed-cache:';
 /**
- * The cache size, and the number and size of the filler values that force evictions. With these values, an unread key is evicted after half
- * of the run. A read renews a key that is older than a quarter of the run.
+ * The cache size, and the number and size of the filler values that force evictions. With these settings, an unread key is evicted after
+ * about half the workload's duration. A read renews a key whose age exceeds a quarter of that duration.
  */
 const cacheBytes = 4_000;
 const fillers = 24;
@@ -52,8 +52,8 @@ export class MixedLoad {
     const { world, plan } = stage;
     this.#stage = stage;
     this.client = new MixedClient(connect(stage, { membersChange }));
-    // Disable the workload if some nodes run another release. Its guarantee requires the latest compatibility level (protocol and format
-    // version), which such a cluster cannot reach.
+    // Disable the workload if some nodes run another release. The guarantee under test requires the latest compatibility level (protocol
+    // and format version), which a mixed-release cluster cannot reach.
     const count = world.otherRelease === undefined ? plan.mixedKeys : 0;
     this.keys = Array.from({ length: count }, (_, index) => keyName(index));
   }
@@ -74,7 +74,7 @@ export class MixedLoad {
     await Promise.all([work(), mix()]);
   }
 
-  /** Sends requests for all keys for `durationMicros`. Meanwhile it writes filler values to the cache, to force evictions. */
+  /** Sends requests on all workload keys for `durationMicros`, while writing filler values to the cache to force evictions. */
   async send(durationMicros: number, rush: { readonly rushAfterMicros?: number } = {}): Promise<void> {
     const { world } = this.#stage;
     const random = world.random.fork(`mixed writes ${++this.#rounds}`);

@@ -1,11 +1,11 @@
 /**
  * Scenario: the mixed workload (`mixed-load.ts`) on many keys, while other clients contend for locks. Some of the keys are in key groups
- * (keys stored as one record). The seed's fault plan crashes nodes, wipes disks, and disturbs clocks and the network. Up to half of the
- * nodes are partitioned away for several seconds. In half of the runs, another key group is defined meanwhile, so that hints from
- * before the group are replayed into it.
+ * (sets of keys stored in one record). The seed's fault plan crashes nodes, wipes disks, and disturbs clocks and the network. A network
+ * partition isolates up to half of the nodes for several seconds. In half of the runs, a new key group is defined during the partition, so
+ * that older hints must be replayed into the new group.
  *
- * At the end, all faults are healed and every key is read. No write may have been overwritten by an earlier write, and no lock may have had
- * two holders at the same time.
+ * At the end, all faults are healed and every key is read. The checkers verify that no write was overwritten by an earlier write, and that
+ * no lock had two holders at the same time.
  */
 
 import { latestLevel } from '../../core/ring/cluster-level.ts';
@@ -34,7 +34,9 @@ const second = 1_000_000;
 const durationMicros = 20 * second;
 const lockMicros = 4 * second;
 const upgradedWithinMicros = 120 * second;
-/** Prefixes of many keys. Those that end in a digit are also keys themselves. */
+/**
+ * Candidate prefixes for the key group that is defined during the run. A prefix that ends in a digit is also the name of a workload key.
+ */
 const lateGroups = ['mixed:', 'mixed:', 'mixed:1', 'mixed:3', 'mixed-cache:2'];
 const lockKeys = ['lock', '{0}lock'];
 
@@ -51,7 +53,7 @@ function planFrom(drawn: SwarmPlan): SwarmPlan {
     drawn.frailNodes === 0 &&
     !faults.clockSteps &&
     !faults.clockStepsOfAll;
-  // If the plan allows no clock offset, jumps would have no effect, so make one clock lag instead.
+  // If the plan allows no clock offset, clock jumps would have no effect, so make one clock lag instead.
   const clockLags = faults.clockJumps && drawn.clockOffsetMsMax === 0;
   return {
     ...drawn,
@@ -133,8 +135,8 @@ async function defineLateGroup(
 }
 
 /**
- * Partitions up to half of the nodes from the rest, long enough for hints to accumulate and for the cache to evict keys. Clients can still
- * reach both sides.
+ * Isolates up to half of the nodes with a network partition, long enough for hints to accumulate and for the cache to evict keys. Clients
+ * can still reach both sides.
  */
 async function cutOff(
   { world, cluster }: Stage,

@@ -84,7 +84,9 @@ export class StabilityFloors {
     this.#doubted[partition] = isVouched ? 0 : 1;
   }
 
-  /** Returns the entries that are above their partition's current floor. Throws `BAD_REQUEST` for an invalid partition or floor. */
+  /**
+   * Returns the entries of `raises` that exceed their partition's current floor. Throws `BAD_REQUEST` for an invalid partition or floor.
+   */
   higher(raises: readonly FloorRaise[]): FloorRaise[] {
     for (const { partition, floorMs } of raises) {
       if (!(partition in this.#floors) || !Number.isInteger(floorMs) || floorMs < 0 || floorMs >= 2 ** 48) {
@@ -113,7 +115,7 @@ export class StabilityFloors {
    * Decides whether to store a record that would change the store. Records above the floor are always stored. At or below the floor:
    *
    * - A purgeable tombstone or expired value for an absent key returns `forgotten`, since the key reads as absent either way.
-   * - A record that is not purgeable is stored if the node doesn't vouch for the partition, or if a former owner is handing it back.
+   * - A record that is not purgeable is stored if the node doesn't vouch for the partition, or if it comes from a former replica.
    * - Any other record throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
    */
   admit(record: StoredRecord, isHeld: boolean, path: MergePath): 'stored' | 'forgotten' {
@@ -129,7 +131,7 @@ export class StabilityFloors {
     throw staleVersion(record, partition, floorMs);
   }
 
-  /** Throws `STALE_VERSION` for a hint at or below the floor, since its target would refuse it or purge it immediately. */
+  /** Throws `STALE_VERSION` for a hint at or below the floor, since the target node would refuse the write or purge it immediately. */
   checkHint(record: StoredRecord): void {
     const partition = partitionOf(record.token, this.#floors.length);
     const floorMs = this.floorOf(partition);
@@ -174,7 +176,7 @@ export class StabilityFloors {
   }
 }
 
-/** Length of the encoded floors. */
+/** The size of the floors file, in bytes. */
 function floorsBytes(partitions: number): number {
   return headerBytes + partitions * 6 + 4;
 }
@@ -222,7 +224,7 @@ export async function loadFloors(options: {
   return floors;
 }
 
-/** Writes the floors file with `raises` applied. Durable when it resolves. */
+/** Writes the floors file with `raises` applied. Resolves once the file is durable. */
 export async function publishFloors(options: {
   readonly disk: Disk;
   readonly checksum: Checksum;

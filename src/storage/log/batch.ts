@@ -1,8 +1,8 @@
 /**
- * A batch of log entries for one group commit, as the bytes that go to disk in one write.
+ * A batch of log entries for one group commit, encoded as the bytes of a single disk write.
  *
- * Small records are copied into one buffer. Large ones are written from the caller's memory, so their bytes
- * must not change until the batch has settled.
+ * Small records are copied into one buffer. Large records are written directly from the caller's memory, so their bytes must not change
+ * until the batch has settled (has been written, or has failed).
  */
 
 import { copyRange, writeUint32, type ByteRange } from '../../core/bytes.ts';
@@ -13,9 +13,7 @@ import type { EntryRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { batchHeaderBytes, entryHeaderBytes, writeBatchHeader, writeEntryHead } from './segment-format.ts';
 
-/**
- * Buffers of settled batches, kept for reuse: allocating and clearing a buffer costs more than filling it.
- */
+/** A pool that reuses the buffers of settled batches, because allocating and zeroing a buffer costs more than filling it. */
 export class BatchBuffers {
   readonly #free: Uint8Array[] = [];
 
@@ -28,25 +26,26 @@ export class BatchBuffers {
   }
 }
 
-/**
- * A piece with a known checksum, from which the batch's checksum is computed without reading the bytes again.
- */
+/** A piece of the batch whose checksum is already known, so the piece need not be read again to compute the batch's checksum. */
 interface SummedPiece {
-  /** Position of the piece in the buffer; for a piece outside it, the position before which it is written. */
+  /**
+   * The piece's offset in the buffer. For a large payload that is not copied into the buffer, the offset at which it is spliced into the
+   * write.
+   */
   readonly at: number;
   readonly length: number;
   readonly checksum: number;
-  /** The bytes of a piece that is outside the buffer. */
+  /** The bytes of a large payload that is not copied into the buffer; undefined for any other piece. */
   readonly outside: Uint8Array | undefined;
 }
 
-/** `Entry` and `Rows` are the bookkeeping that the store attaches to appended records. */
+/** `Entry` and `Rows` are the types of the metadata that the store attaches to appended records. */
 export class Batch<Entry = unknown, Rows = unknown> {
-  /** In log order. */
+  /** The store's metadata for each entry, in log order. */
   readonly entries: Entry[] = [];
-  /** Bookkeeping for entries that is packed into a typed array instead of objects (write/staging.ts); undefined if there is none. */
+  /** Entry metadata that is packed into a typed array instead of objects (write/staging.ts); undefined if there is none. */
   rows: Rows | undefined = undefined;
-  /** Callers that wait for the batch without an entry of their own. */
+  /** Callbacks of callers that wait for the batch but have no entry in it. */
   readonly #settled: ((error: Error | undefined) => void)[] = [];
   readonly #checksum: Checksum;
   #buffer: Uint8Array;
@@ -56,11 +55,11 @@ export class Batch<Entry = unknown, Rows = unknown> {
   #count = 0;
   #arrivals = 0;
   #lastArrival: number | undefined;
-  /** Number of batches with small entries that have overtaken this batch since its first entry. */
+  /** How many batches of small entries have been queued ahead of this batch since it was created. */
   overtakenBy = 0;
-  /** An earlier batch with B+tree pages that this batch's versions need. If that batch is refused, this one must be refused too. */
+  /** An earlier batch that holds B+tree pages to which this batch's records refer. If the earlier batch fails, this batch must fail too. */
   needs: Pick<Batch, 'refusal'> | undefined = undefined;
-  /** Why the batch was not written, once it has settled. */
+  /** The error with which the batch failed; undefined if it was written or has not settled yet. */
   refusal: Error | undefined = undefined;
 
   constructor(options: { readonly checksum: Checksum; readonly buffer: Uint8Array }) {
@@ -68,7 +67,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     this.#buffer = options.buffer;
   }
 
-  /** Bytes of the whole batch, its header included. */
+  /** The size of the whole batch, including its header. */
   get bytes(): number {
     return this.#used + this.#outsideBytes;
   }
@@ -78,12 +77,12 @@ export class Batch<Entry = unknown, Rows = unknown> {
     return this.#count;
   }
 
-  /** Number of arrivals among the entries. An arrival is a group of entries that a client or peer sent together. */
+  /** The number of arrivals in the batch. An arrival is a group of entries that a client or peer sent together. */
   get arrivals(): number {
     return this.#arrivals;
   }
 
-  /** Whether writing the batch takes so long that small entries should go first. */
+  /** Whether the batch is so large that small entries should be written ahead of it. */
   get isLong(): boolean {
     return this.bytes > limits.batchBytesMax;
   }
@@ -100,8 +99,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends an entry and returns its start, counted from the start of the batch. A known checksum of a large payload saves reading
-   * it twice more.
+   * Appends an entry, and returns its offset in the batch. Passing `payloadChecksum` avoids reading a large payload to compute checksums.
    */
   append(kind: number, spaceName: Uint8Array, payload: ByteRange, payloadChecksum?: number): number {
     const payloadBytes = payload.end - payload.start;
@@ -145,17 +143,14 @@ export class Batch<Entry = unknown, Rows = unknown> {
     return batchOffset;
   }
 
-  /** Counts the arrival of the entry just appended. Arrival numbers only rise. */
+  /** Notes the arrival to which the last appended entry belongs. Arrival numbers must never decrease. */
   noteArrival(arrival: number): void {
     if (arrival === this.#lastArrival) return;
     this.#lastArrival = arrival;
     this.#arrivals++;
   }
 
-  /**
-   * Returns the bytes to write, followed by `padding` zeros. They stay valid until the buffer goes to another
-   * batch.
-   */
+  /** Returns the bytes to write, followed by `padding` zeros. The result is valid until another batch reuses the buffer. */
   seal(batchMark: number, sequence: number, padding = 0): Uint8Array[] {
     this.#reserve(padding);
     const buffer = this.#buffer;
@@ -210,16 +205,17 @@ export interface RunOverflow<Entry, Rows> {
 }
 
 /**
- * Copies the chosen entries of a run into a batch, or into several if they exceed a segment. Neighbours are copied together.
+ * Copies selected entries of a run (consecutive encoded entries) into a batch, or into several batches if they exceed the size of a log
+ * segment. Adjacent entries are copied together.
  *
- * The position of an entry is known before it is copied, because no other entry is appended meanwhile.
+ * An entry's offset is known before the entry is copied, because nothing else is appended to the batch in the meantime.
  */
 export class RunCopy<Entry = unknown, Rows = unknown> {
-  /** The batch that takes the next record. */
+  /** The batch that receives the next record. */
   batch: Batch<Entry, Rows>;
   readonly #run: EntryRun;
   readonly #overflow: RunOverflow<Entry, Rows>;
-  /** The range of entries that are chosen but not copied yet. */
+  /** The byte range of the entries that have been selected but not yet copied. */
   #start = 0;
   #end = 0;
   #count = 0;
@@ -230,7 +226,7 @@ export class RunCopy<Entry = unknown, Rows = unknown> {
     this.#overflow = overflow;
   }
 
-  /** Continues in another batch if this one has no space for the record. Must be called before `take`. */
+  /** Switches to a new batch if the record does not fit into the current batch. Must be called before `take`. */
   makeRoomFor(record: StoredRecord, nameLength = 0): void {
     const chosenBytes = this.#count === 0 ? 0 : this.#end - this.#start;
     const bytes = this.batch.bytes + chosenBytes + entryHeaderBytes + nameLength + record.length;
@@ -240,8 +236,8 @@ export class RunCopy<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Chooses the next record; returns the start of its entry, counted from the start of the batch.
-   * `nameLength` is the length of its space's name.
+   * Selects the next record, and returns the offset of its entry in the batch. `nameLength` is the length of the key space name that
+   * precedes the record in the log entry.
    */
   take(record: StoredRecord, nameLength = 0): number {
     const start = record.start - entryHeaderBytes - nameLength;
@@ -251,7 +247,7 @@ export class RunCopy<Entry = unknown, Rows = unknown> {
     return this.batch.bytes + start - this.#start;
   }
 
-  /** Copies the entries chosen so far. Must be called before a record is skipped, and after the last record. */
+  /** Copies the entries selected so far. Must be called before a record is skipped, and after the last record. */
   close(): void {
     if (this.#count === 0) return;
     const { source, start, end, checksum } = this.#run;

@@ -1,15 +1,16 @@
 /**
- * Group commit: while one batch is written, the next one fills (DeWitt et al. 1984).
+ * Group commit: while one batch is being written, the next batch collects new entries (DeWitt et al. 1984).
  *
- * Entries become visible in batch order, once their batch is as durable as configured. An idle log commits at the end of the
- * event-loop tick, so all writes of a tick share an fsync.
+ * Entries become visible in batch order, once their batch is as durable as configured. An idle log commits at the end of the event-loop
+ * tick, so all writes of a tick share an fsync.
  *
- * On a slow disk a batch waits a moment for more writes, like PostgreSQL's `commit_delay` and `commit_siblings`. It waits only if an fsync
- * takes several times as long as the wait, and if the writes came in several arrivals (groups of entries that a client or peer sent
- * together). So one or two writing clients never wait, however many writes each sends at once.
+ * On a slow disk, a batch waits briefly for more writes, as with PostgreSQL's `commit_delay` and `commit_siblings`. It waits only if an
+ * fsync takes several times as long as the wait, and if the recent writes came in several arrivals. An arrival is a group of entries that a
+ * client or peer sent together. So one or two clients never cause a wait, however many writes they pipeline.
  *
- * A large value gets a batch of its own. Until its write begins, a few batches of later small entries may overtake it. The order
- * between keys doesn't matter. An entry always stays after the entries that its merge compared it with.
+ * A large value gets a batch of its own. While that batch is queued, a few batches of later, small entries may overtake it. This is safe
+ * because the order of writes to different keys doesn't matter. An entry never overtakes a queued entry that it depends on, such as an
+ * earlier version of its key.
  */
 
 import type { ByteRange } from '../../core/bytes.ts';
@@ -25,7 +26,7 @@ import type { BatchPlace } from './segment.ts';
 import { batchHeaderBytes, segmentHeaderBytes } from './segment-format.ts';
 import { SlowCommits } from './slow-commits.ts';
 
-/** Weight of the latest write in the moving mean, as in TCP's round-trip estimate (RFC 6298). */
+/** The weight of the latest write in the moving average of write durations, as in TCP's round-trip estimate (RFC 6298). */
 const latestWriteShare = 1 / 8;
 
 export interface GroupCommitOptions<Entry, Rows> {
@@ -33,30 +34,33 @@ export interface GroupCommitOptions<Entry, Rows> {
   readonly checksum: Checksum;
   /** Whether each batch is fsynced. Without fsyncs, waiting for more writes gains nothing. */
   readonly syncsEach: boolean;
-  /** A batch of several entries always fits into a segment. On a full disk, compaction has only that much space for its live entries. */
+  /**
+   * The maximum segment size. A batch of several entries never exceeds it, because on a full disk compaction has only one segment's worth
+   * of space for the live entries that it copies.
+   */
   readonly segmentBytesMax: number;
   /** Writes a batch, or rejects with a `StoreError`. */
   readonly write: (batch: Batch<Entry, Rows>) => Promise<BatchPlace>;
-  /** Makes a batch visible and answers its callers. */
+  /** Makes a batch visible to readers, and replies to the callers that wrote its entries. */
   readonly onDurable: (batch: Batch<Entry, Rows>, place: BatchPlace) => void;
   readonly onRefused: (batch: Batch<Entry, Rows>, error: StoreError) => void;
 }
 
-/** `Entry` and `Rows`: see `Batch`. */
+/** Queues batches and writes them one at a time. See `Batch` for `Entry` and `Rows`. */
 export class GroupCommit<Entry = unknown, Rows = unknown> {
-  /** How long each batch took to be written. */
+  /** The durations of batch writes. */
   readonly durations = new Durations();
   readonly #options: GroupCommitOptions<Entry, Rows>;
-  /** The space for batches in an empty segment. */
+  /** The number of bytes available for batches in an empty segment. */
   readonly #segmentRoom: number;
   readonly #buffers = new BatchBuffers();
-  /** Batches whose write has not begun, and work to do between them. */
+  /** Batches that are waiting to be written, and tasks to run between them. */
   readonly #queue: (Batch<Entry, Rows> | (() => Promise<void>))[] = [];
   #queueBytes = 0;
   #isRunning = false;
   #arrival = 0;
   readonly #slowCommits = new SlowCommits();
-  /** The moving mean of the duration of a write. */
+  /** The moving average of the duration of a batch write. */
   #writeMs = 0;
   readonly #drained: (() => void)[] = [];
 
@@ -65,14 +69,14 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     this.#segmentRoom = options.segmentBytesMax - segmentHeaderBytes;
   }
 
-  /** Starts a new arrival: entries appended until the next call belong together. */
+  /** Starts a new arrival. All entries that are appended until the next call belong to it. */
   beginArrival(): void {
     this.#arrival++;
   }
 
   /**
-   * Appends an entry to a queued batch. If `follows` is `staged`, the entry goes into the last batch, so that it overtakes no queued entry.
-   * Throws `OVERLOADED` past `storageLimits.logQueueBytesMax`.
+   * Appends an entry to a queued batch. If `follows` is `staged`, the entry goes to the end of the queue, so that it overtakes no other
+   * entry. Throws `OVERLOADED` if the queue would exceed `storageLimits.logQueueBytesMax`.
    */
   append(
     kind: number,
@@ -90,9 +94,11 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends those entries of `run` that `choose` selects. They go into the last batch, so that they overtake no queued entry. Throws
-   * `OVERLOADED` like `append`. Returns false, and does nothing, if the last batch is large and small entries should overtake it. A run
-   * with B+tree pages is always appended, so that no version is stored without the pages that it needs.
+   * Appends the entries that `choose` selects from `run` (consecutive encoded entries). They go to the end of the queue, so that they
+   * overtake no other entry. Throws `OVERLOADED` like `append`.
+   *
+   * Returns false, and does nothing, if the last queued batch is large and small entries should overtake it. However, a run with B+tree
+   * pages is always appended, so that no record is stored without its pages.
    */
   appendRun(run: EntryRun, choose: (copy: RunCopy<Entry, Rows>) => void): boolean {
     const bytes = run.end - run.start;
@@ -114,16 +120,16 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     if (batch.count > 0) {
       this.#noteAppended(batch, before);
     } else {
-      // No record of the run is stored, so its new batch is not written.
+      // No entry was selected, so discard the empty batch.
       this.#queue.pop();
       this.#buffers.give(batch.buffer);
     }
     return true;
   }
 
-  /** Throws `OVERLOADED` if `bytes` more would exceed `storageLimits.logQueueBytesMax`. */
+  /** Throws `OVERLOADED` if adding `bytes` to the queue would exceed `storageLimits.logQueueBytesMax`. */
   #checkRoom(bytes: number): void {
-    // A single entry may have any length: an idle log is not overloaded.
+    // An empty queue accepts an entry of any size.
     if (this.#queueBytes === 0 || this.#queueBytes + bytes <= storageLimits.logQueueBytesMax) return;
     throw new StoreError(
       'OVERLOADED',
@@ -138,12 +144,12 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     this.#schedule();
   }
 
-  /** Current duration of a write, if the disk is slow; undefined while it is fast. */
+  /** The current write latency if the disk is slow; otherwise undefined. */
   get slowMs(): number | undefined {
     return this.#slowCommits.slowMs(this.#options.clock.monotonicNow());
   }
 
-  /** Bytes of entries that are not durable yet. */
+  /** The total size of the entries that are not durable yet. */
   get queuedBytes(): number {
     return this.#queueBytes;
   }
@@ -154,7 +160,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     return new Promise((resolve) => this.#drained.push(resolve));
   }
 
-  /** Runs `work` after everything appended so far has settled, and before any later write. */
+  /** Runs `work` after all entries appended so far have been written or have failed, and before any later write. */
   between(work: () => Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#queue.push(() => work().then(resolve, reject));
@@ -180,7 +186,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     return batch;
   }
 
-  /** Position of the first large batch that a small entry may still overtake; the queue's length if there is none. */
+  /** The queue position of the first large batch that a small entry may still overtake; the queue's length if there is none. */
   #firstPassable(): number {
     let at = this.#queue.length;
     for (; at > 0; at--) {
@@ -198,7 +204,10 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     this.#runInNextTurn();
   }
 
-  /** These functions avoid `async`: with a batch for every few writes, their promises would cost more than the writes. */
+  /**
+   * This method and the methods it calls avoid `async`. A batch often holds only a few writes, so the promises would cost more than the
+   * writes.
+   */
   #run(): void {
     const next = this.#queue.shift();
     if (next === undefined) {
@@ -250,7 +259,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   #onSettled(batch: Batch<Entry, Rows>): void {
     this.#queueBytes -= batch.bytes - batchHeaderBytes;
     this.#buffers.give(batch.buffer);
-    // Clients that were just answered may write again in this tick, and then share the next fsync.
+    // Clients that just received a reply may write again in this tick. Waiting lets those writes share the next fsync.
     const isSlow = this.#options.syncsEach && this.#writeMs >= storageLimits.commitDelayFromWriteMs;
     if (isSlow && this.#hasCompany(batch)) {
       this.#options.clock.startTimer(storageLimits.commitDelayMs, () => this.#run());
@@ -259,7 +268,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     }
   }
 
-  /** Whether so many clients write that more writes will arrive within a moment. False if two or more batches are queued. */
+  /** Whether enough clients are writing that more writes are likely to arrive soon. False if two or more batches are already queued. */
   #hasCompany(last: Batch<Entry, Rows>): boolean {
     const waiting = this.#queue[0];
     const arrivals = last.arrivals + (waiting instanceof Batch ? waiting.arrivals : 0);

@@ -1,9 +1,10 @@
 /**
- * `log/reserve`: a file of zeros that reserves disk space for deletes, and for the compaction that reclaims the deleted data. So
- * deletes alone make a full disk writable again. ZFS keeps back its "slop space" for the same reason.
+ * The reserve, `log/reserve`, is a file of zeros. It holds back disk space for deletes, and for the compaction that reclaims the deleted
+ * data. Clients can therefore recover from a full disk just by deleting keys. ZFS reserves its "slop space" for the same reason.
  *
- * Truncating the file releases space. The file grows again as soon as the disk has free space. Until then the store accepts only
- * writes that free space (`write/freeing-changes.ts`). Compaction needs the size of a segment, so deletes don't use that part.
+ * Space is released by truncating the file. The file grows again as soon as the disk has free space. Until then, the store accepts only
+ * writes that free space (`write/freeing-changes.ts`). One segment's worth of the reserve is set aside for compaction, and deletes don't
+ * use that part.
  */
 
 import type { Disk, DiskFile } from '../../ports/disk.ts';
@@ -12,10 +13,16 @@ import { logDirectory } from './segment-name.ts';
 
 const fileName = 'reserve';
 const path = `${logDirectory}/${fileName}`;
-/** Space for deletes until compaction has freed more, as a share of a segment: for an empty log, and for a large log. */
+/**
+ * The space reserved for deletes, as a fraction of a segment. It starts at `atFirst` for an empty log, and grows with the log up to `most`.
+ * A very large log reserves the fraction `deletesOfLog` of its own size instead.
+ */
 const deletesOfSegment = { atFirst: 1 / 64, most: 1 / 8 };
 const deletesOfLog = 1 / 64;
-/** If the reserve is too small, this share of it is kept for compaction. It is large, because many deletes free nothing on this node. */
+/**
+ * The fraction of an undersized reserve that is set aside for compaction. The fraction is large because many deletes free no space on this
+ * node.
+ */
 const keptShare = 7 / 8;
 
 /** Shrinks the reserve by `bytes` to make room for another file. Works without an open store. Returns false if the reserve was empty. */
@@ -34,11 +41,11 @@ export async function cutLogReserve(disk: Disk, bytes: number): Promise<boolean>
 export class LogReserve {
   readonly #disk: Disk;
   readonly #segmentBytesMax: number;
-  /** Length of the file, and of the part that is reserved for compaction. */
+  /** The size of the file, and the size of the part that is set aside for compaction. */
   #bytes = 0;
   #forCompaction = 0;
   #isLent = false;
-  /** The last change of the file; never rejects. */
+  /** The last queued operation on the file; never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: { readonly disk: Disk; readonly segmentBytesMax: number }) {
@@ -50,14 +57,14 @@ export class LogReserve {
     return this.#bytes;
   }
 
-  /** Whether the reserve is shorter than it should be. */
+  /** Whether some of the reserve has been released and not yet restored. */
   get isLent(): boolean {
     return this.#isLent;
   }
 
   /**
-   * Resizes the file for a log of `logBytes`, and returns whether it succeeded. On a full disk the file takes all remaining space.
-   * Never rejects: a failing disk is reported by the next write.
+   * Resizes the file to suit a log of `logBytes`, and returns whether that succeeded. If the disk is too full, the file takes all remaining
+   * space. Never rejects, since the next log write will report a failing disk.
    */
   keep(logBytes: number): Promise<boolean> {
     const segmentBytes = this.#segmentBytesMax;
@@ -75,7 +82,8 @@ export class LogReserve {
           await file.write([zeros.subarray(0, wanted - at)], at);
         }
       } catch (error) {
-        // Recompute compaction's share only if the file is smaller than that share. Doing so at every failure would shrink it to nothing.
+        // Recompute compaction's share only if the file is smaller than that share. Recomputing it after every failure would gradually
+        // shrink the share to zero.
         const bytes = await file.size();
         if (this.#forCompaction === 0 || bytes < this.#forCompaction) this.#forCompaction = bytes * keptShare;
         throw error;
@@ -86,7 +94,7 @@ export class LogReserve {
     });
   }
 
-  /** Gives space to a delete. Returns false if only the space for compaction is left. */
+  /** Releases at least `bytes` for a delete. Returns false if that would cut into the part that is set aside for compaction. */
   lend(bytes: number): Promise<boolean> {
     return this.#change(async (file) => {
       const leftBytes = this.#bytes - this.#forCompaction;
@@ -95,12 +103,15 @@ export class LogReserve {
     });
   }
 
-  /** Gives deletes a part of the remaining reserve. Call it when no compaction fits the space: only more deletes can change that. */
+  /**
+   * Reassigns part of compaction's share to deletes. Call it when the reserve is too small for any compaction, because only further deletes
+   * can then make a compaction possible.
+   */
   shareWithDeletes(): void {
     this.#forCompaction = Math.min(this.#forCompaction, this.#bytes * keptShare);
   }
 
-  /** Gives all space to a compaction. Returns false if there was none. */
+  /** Releases the whole reserve for a compaction. Returns false if the reserve was empty. */
   lendAll(): Promise<boolean> {
     return this.#change(async (file) => this.#bytes > 0 && (await this.#cut(file, this.#bytes)));
   }
@@ -111,7 +122,7 @@ export class LogReserve {
     return true;
   }
 
-  /** Makes one change at a time, and notes the length of the file after it. Returns false if the disk refuses the change. */
+  /** Runs operations on the file one at a time, and records the file's size after each. Returns false if the operation fails. */
   #change(change: (file: DiskFile) => Promise<boolean>): Promise<boolean> {
     const changed = this.#queue.then(async () => {
       const file = await this.#open();

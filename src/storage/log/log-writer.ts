@@ -1,16 +1,15 @@
 /**
  * Writes batches to the end of the log, one at a time, and handles disk failures:
  *
- * - A full disk: the write is truncated and the batch refused; the next batch tries again. A batch that frees space may use the disk space
- *   that is held back for this purpose (the reserve, log-reserve.ts).
- * - Any other failed write: the segment is sealed at its last good batch, and the next batch starts a new segment. Recovery
- *   copes with the bytes past that batch.
- * - A failed fsync: every further write is refused, and nothing is retried, because the page cache may differ
- *   from the disk (Rebello et al. 2020, "Can applications recover from fsync failures?"). Only a restart,
- *   which reads the disk, helps.
+ * - Full disk: the partial write is truncated and the batch is refused. The next batch is attempted as usual. A batch that frees space may
+ *   use the reserve, which is disk space held back for this purpose (log-reserve.ts).
+ * - Any other failed write: the segment is sealed after its last good batch, and the next batch starts a new segment. Recovery tolerates
+ *   any bytes after the last good batch.
+ * - Failed fsync: all further writes are refused. Nothing is retried, because the page cache may differ from the disk (Rebello et al. 2020,
+ *   "Can applications recover from fsync failures?"). The node must restart and recover from the disk.
  *
- * After a full disk or a failed write, the state stays `full` or `read-only` until `tryDisk` finds enough free space, even if a small batch
- * succeeds first, so that the state does not flap.
+ * After a full disk or a failed write, the state stays `full` or `read-only` until `tryDisk` finds enough free space. A small batch that
+ * succeeds in the meantime does not reset the state, so the state does not flap.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -49,11 +48,14 @@ export interface LogWriterOptions {
   readonly spares: SpareFiles;
   readonly reserve: LogReserve;
   readonly tail: LogTail;
-  /** The last segment if it can take more batches, its id (0 in an empty log), and the number of entries in the log. */
+  /**
+   * `active` is the last segment, if it can accept more batches. `lastId` is the id of the last segment, or 0 in an empty log. `sequence`
+   * is the number of entries ever appended to the log.
+   */
   readonly active: Segment | undefined;
   readonly lastId: number;
   readonly sequence: number;
-  /** Called when a segment is finished. */
+  /** Called when a segment is sealed. */
   readonly onSealed: () => void;
   /** Called once after a failed fsync. */
   readonly onFailed: (reason: string) => void;
@@ -62,18 +64,18 @@ export interface LogWriterOptions {
 export class LogWriter {
   readonly #options: LogWriterOptions;
   #active: Segment | undefined;
-  /** Writes zeros ahead of a growing active segment. */
+  /** Preallocates the active segment's file by writing zeros ahead of the last batch. */
   #preallocation: Preallocation | undefined;
   readonly #zeros: Uint8Array;
-  /** Segments that were abandoned after a failed write, with content that is still to be fsynced. */
+  /** Segments that were abandoned after a failed write and still need an fsync. */
   readonly #unsynced = new Set<Segment>();
   #lastId: number;
   #sequence: number;
   #state: 'open' | 'full' | 'read-only' | 'failed' = 'open';
   #reason = '';
-  /** Time of the last failed write or trial, on the monotonic clock. */
+  /** The monotonic time of the last failed write or failed disk probe (`tryDisk`). */
   #refusedAtMs = 0;
-  /** Length of the longest batch that was refused in this state; each failed trial halves it. */
+  /** The size of the largest batch that was refused since the disk was last writable. Each failed disk probe halves this number. */
   #refusedBytes = 0;
   #lastSyncWallMs: number | undefined;
   #cancelSync: CancelTimer | undefined;
@@ -107,7 +109,7 @@ export class LogWriter {
 
   /**
    * Writes a batch and makes it as durable as configured. On failure, rejects with the error to report for every entry of the batch.
-   * `frees` returns whether the batch eventually frees space, so that it may use the reserve.
+   * `frees` returns whether the batch will eventually free disk space. Only such a batch may use the reserve.
    */
   async write(batch: Batch, frees: () => boolean): Promise<BatchPlace> {
     if (this.#state === 'failed') throw this.failedError();
@@ -118,7 +120,7 @@ export class LogWriter {
       return await this.#writeWithReserve(batch, frees, error);
     }
     const batchMark = segment.batchMark;
-    assert(batchMark !== undefined, 'a segment that is written to has its mark');
+    assert(batchMark !== undefined, 'the active segment must have a batch mark');
     const isFirst = segment.end === 0;
     const offset = isFirst ? segmentHeaderBytes : segment.end;
     const padding =
@@ -142,7 +144,7 @@ export class LogWriter {
     return { segment, offset };
   }
 
-  /** Tries a refused batch again with space from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
+  /** Retries a refused batch with space from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
   async #writeWithReserve(batch: Batch, frees: () => boolean, refusal: unknown): Promise<BatchPlace> {
     const mayUseIt = errorCodeOf(refusal) === 'DISK_FULL' && frees();
     if (mayUseIt && (await this.#options.reserve.lend(batch.bytes))) return await this.write(batch, frees);
@@ -159,8 +161,8 @@ export class LogWriter {
   }
 
   /**
-   * Probes whether the disk accepts writes again: some time after a refused write, or at once if `hasFreed` is set. The disk must
-   * have space for the whole reserve, and for a trial file of at least twice the size of the refused batch.
+   * Probes whether the disk accepts writes again. The probe runs only some time after the last failure, or immediately if `hasFreed` is
+   * set. The disk must have space for the whole reserve, plus a test file of at least twice the size of the refused batch.
    */
   async tryDisk(hasFreed: boolean): Promise<void> {
     if (this.#state !== 'full' && this.#state !== 'read-only') return;
@@ -182,7 +184,7 @@ export class LogWriter {
       }
     } catch {
       this.#refusedAtMs = clock.monotonicNow();
-      // Require less space next time: that much may never be free again, while smaller batches would fit.
+      // Require less space next time. The disk may never again have space for the refused batch, although smaller batches would fit.
       this.#refusedBytes /= 2;
       return;
     }
@@ -208,7 +210,10 @@ export class LogWriter {
     this.#cancelSync = undefined;
   }
 
-  /** The error for a write that frees no space while a part of the reserve is in use. The remaining space is kept for deletes. */
+  /**
+   * Enters the `full` state, and returns the error for a refused write. While the reserve is in use, only writes that free space are
+   * accepted.
+   */
   refuseForRoom(): StoreError {
     const message = 'the disk is full: only deletes are accepted until there is free space again';
     this.#setState('full', message);
@@ -281,7 +286,8 @@ export class LogWriter {
     try {
       await segment.file.truncate(segment.end);
     } catch (error) {
-      // This is harmless: recovery ignores stale batches, because their header carries the random batch mark of another segment.
+      // The failure is harmless. Recovery ignores stale batches, because each batch header carries a random id of its segment (the batch
+      // mark).
       const fields = { file: segment.path, offset: segment.end, error: errorMessageOf(error) };
       this.#options.observer.log(
         'warn',
@@ -307,8 +313,8 @@ export class LogWriter {
   }
 
   /**
-   * Starts the fsync timer of the durability mode `interval`. A running timer is not restarted, so no write waits longer than the interval
-   * for its fsync.
+   * Starts the fsync timer if the durability mode is `interval`. A running timer is not restarted, so no write waits longer than the
+   * interval for its fsync.
    */
   #syncLater(): void {
     const { durability, clock } = this.#options;
@@ -320,7 +326,7 @@ export class LogWriter {
     });
   }
 
-  /** Removes the remains of a failed write. Returns the error for the batch. */
+  /** Truncates the partial data of a failed write. Returns the error for the batch. */
   async #afterFailedWrite(segment: Segment, error: unknown): Promise<StoreError> {
     const refusal = this.#refuse(error);
     if (refusal.code === 'DISK_FULL') await this.#options.spares.removeAll();
@@ -334,7 +340,7 @@ export class LogWriter {
       this.#options.observer.log(
         'warn',
         'log.truncate-failed',
-        `${segment.path} could not be truncated after a failed write; a new segment is started`,
+        `${segment.path} could not be truncated after a failed write; continuing in a new segment`,
         { file: segment.path, offset: segment.end, error: errorMessageOf(cause) },
       );
     }
@@ -352,7 +358,7 @@ export class LogWriter {
     }
     this.#options.segments.remove(segment);
     segment.retire();
-    // If the removal fails too, recovery finds a segment without a header and nothing in it.
+    // If the removal fails too, recovery just finds an empty segment without a header.
     this.#options.disk.remove(segment.path).catch(() => undefined);
   }
 

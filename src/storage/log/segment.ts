@@ -1,12 +1,12 @@
 /**
- * An open segment file with its counters, and the table that gives segments the short ordinals of index
- * slots.
+ * An open log segment file with its counters, and the table that assigns each segment an ordinal. An ordinal is a small number by which the
+ * index refers to a segment.
  *
- * A "drop" is a log entry that removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the
- * count of entries appended before a given point.
+ * A "drop" is a log entry that removes a record from this store only, for example after a hint is delivered. A "sequence" is a log sequence
+ * number: the count of entries appended before a given point.
  *
- * Segments are read by position, so one open file serves all readers. A segment that compaction has replaced is retired: it stays
- * readable until its last reader is done, and is then closed.
+ * Reads use explicit file offsets, so one open file serves all readers. When compaction replaces a segment, the segment is retired: it
+ * stays readable until its last reader is done, and is then closed.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -21,7 +21,7 @@ export interface SegmentParts extends SegmentName {
   /** See `SegmentHeader.isReused`; undefined if the header is corrupt. */
   readonly isReused?: boolean | undefined;
   readonly file: DiskFile;
-  /** Position of the next batch; 0 until the header is written. */
+  /** The file offset of the next batch; 0 until the header is written. */
   readonly end: number;
 }
 
@@ -29,48 +29,50 @@ export class Segment implements SegmentName {
   readonly firstId: number;
   readonly lastId: number;
   readonly generation: number;
-  /** Undefined if the header is corrupt, until a scan finds the mark. */
+  /**
+   * The random number that starts each batch of this segment. If the header is corrupt, the number is unknown until the file is scanned.
+   */
   batchMark: number | undefined;
   /** Number of entries in the whole log before this segment. */
   readonly sequence: number;
   readonly isReused: boolean | undefined;
   readonly file: DiskFile;
   readonly path: string;
-  /** Ordinal in the segment table; -1 before it is added. */
+  /** The segment's ordinal in the `SegmentTable`; -1 until the segment is added. */
   ordinal = -1;
-  /** End of the last good batch. */
+  /** The file offset at which the last valid batch ends. */
   end: number;
-  /** End of the content known to be durable. */
+  /** The file offset up to which the content is known to be durable. */
   syncedEnd: number;
-  /** Bytes of entries that the index points to. */
+  /** The total size of the live entries, which are the entries that the index points to. */
   liveBytes = 0;
-  /** Bytes of drops. They must be kept while an older segment may hold the entries they removed. */
+  /** The total size of the drops. A drop must be kept while an older segment may hold the entry that it removed. */
   dropBytes = 0;
   /**
-   * Bytes of purged tombstones and expired values, and of drops of the node's own records. A replay needs these entries while an older
-   * segment may hold the versions that they superseded.
+   * The total size of purged tombstones, purged expired values, and drops of records that this node held as a replica. Recovery needs these
+   * entries as long as an older segment may hold the versions that they superseded.
    */
   collectedBytes = 0;
   /**
-   * No entry of this segment was superseded by an entry before this sequence. The same holds for the files that this segment replaced, as
-   * long as a crash may bring them back. 0 if no compaction has written the segment.
+   * No log entry before this sequence supersedes an entry in this segment. The same holds for the files that this segment replaced, as long
+   * as a crash could bring them back. The value is 0 unless the segment was written by compaction.
    */
   cleanSequence = 0;
-  /** Live bytes right after a compaction that wrote live entries only; -1 for all other segments. */
+  /** The initial value of `liveBytes` if compaction wrote this segment with live entries only; -1 for all other segments. */
   spotlessBytes = -1;
-  /** False only when the segment holds no hints. */
+  /** False only if the segment is known to hold no hints. */
   mayHoldHints = false;
   sealed = false;
   /**
-   * The log tail in memory has the bytes of this file from `tailFrom` to `tailTo`, at their offset plus `tailBase`. The oldest of
-   * them may be overwritten already.
+   * The in-memory cache of the log's tail holds this file's bytes from `tailFrom` to `tailTo`. A byte's position in the cache is its file
+   * offset plus `tailBase`. The cache may already have overwritten the oldest of these bytes.
    */
   tailFrom = 0;
   tailTo = 0;
   tailBase = 0;
-  /** A part of the segment is unreadable. Compaction then copies only entries to which the index points. */
+  /** Whether part of the segment is unreadable. If so, compaction copies only the live entries. */
   damaged = false;
-  /** The value of `liveBytes` when even the copy of only the live entries failed. The next attempt waits until fewer bytes are live. */
+  /** The value of `liveBytes` when compaction last failed to read even the live entries. Compaction retries once `liveBytes` is lower. */
   unreadableLiveBytes = Infinity;
   #readers = 0;
   #retired = false;
@@ -96,12 +98,12 @@ export class Segment implements SegmentName {
     } else if (!space.isOwn && !space.isTree) this.mayHoldHints = true;
   }
 
-  /** Whether the index points to all of its entries. */
+  /** Whether compaction wrote this segment with live entries only, and all of them are still live. */
   get isSpotless(): boolean {
     return this.liveBytes === this.spotlessBytes;
   }
 
-  /** Whether compaction can copy the needed entries, as far as known. */
+  /** Whether compaction is expected to be able to read the entries that it must copy. */
   get isReadable(): boolean {
     return !this.damaged || this.liveBytes < this.unreadableLiveBytes;
   }
@@ -127,7 +129,7 @@ export class Segment implements SegmentName {
   }
 
   #closeWhenUnused(): void {
-    // A failed close loses nothing: the content was fsynced, and the system frees the descriptor.
+    // A failed close loses nothing: the content was fsynced, and the OS releases the descriptor anyway.
     if (this.#retired && this.#readers === 0) this.file.close().catch(() => undefined);
   }
 }
@@ -138,22 +140,19 @@ export function segmentBytesOn(diskBytes = Infinity): number {
   return Math.min(segmentBytesDefault, Math.max(segmentBytesMin, Math.floor(diskBytes / segmentsOfDiskMin)));
 }
 
-/** A point in the log. */
+/** A position in the log. */
 export interface LogPoint {
   readonly segment: SegmentName;
   readonly offset: number;
 }
 
-/** Whether a point of the log is after another. */
+/** Whether `point` comes after `than` in the log. */
 export function isLater(point: LogPoint, than: LogPoint): boolean {
   const first = point.segment.firstId - than.segment.firstId;
   return first === 0 ? point.offset > than.offset : first > 0;
 }
 
-/**
- * Segments by ordinal. Ordinals are reused, so a slot's ordinal is valid only while its segment is in the
- * table.
- */
+/** Maps ordinals to segments. Ordinals are reused, so an ordinal in the index is valid only while its segment is in this table. */
 export class SegmentTable {
   readonly #byOrdinal: (Segment | undefined)[] = [];
   #count = 0;
@@ -162,12 +161,12 @@ export class SegmentTable {
     return this.#count;
   }
 
-  /** Length of the log. */
+  /** The total size of the log. */
   get bytes(): number {
     return this.#byOrdinal.reduce((sum, segment) => sum + (segment?.end ?? 0), 0);
   }
 
-  /** Gives a segment the lowest free ordinal, or the one it had in a checkpoint. */
+  /** Adds a segment under the lowest free ordinal. Recovery passes `ordinal` to restore the ordinal from a checkpoint. */
   add(segment: Segment, ordinal: number = this.#freeOrdinal()): void {
     if (ordinal >= storageLimits.segmentsMax) {
       throw new StoreError(
@@ -209,7 +208,7 @@ export class SegmentTable {
   }
 }
 
-/** The place of a written batch. */
+/** The location of a written batch in the log. */
 export interface BatchPlace {
   readonly segment: Segment;
   readonly offset: number;

@@ -1,17 +1,16 @@
 /**
- * Schedules the store's background work: checkpoints, compaction and backups. They run one at a time, so that a checkpoint never
- * sees half a compaction, and a backup can link every file.
+ * Schedules the store's background work: checkpoints, compaction and backups. These tasks run one at a time, so that a checkpoint never
+ * sees a partial compaction, and a backup can hard-link every file.
  *
  * The reserve is a file that holds back disk space for deletes and compaction. A "sequence" is a log sequence number: the count of entries
- * appended before a given point.
+ * appended before a given point. A "run" is a range of adjacent segments that are compacted together.
  *
- * Several compactions may share a checkpoint (checkpoint-schedule.ts). Until that checkpoint a crash may undo any of them. So a
- * compaction plan relies only on facts that hold both for an earlier output and for the files that it replaced.
+ * Several compactions may share one checkpoint (checkpoint-schedule.ts). Until that checkpoint is written, a crash may undo any of them. So
+ * a compaction plan must be valid whether or not the earlier compactions are undone.
  *
- * On a full disk, compaction frees one segment after the other. It uses the space of the log's reserve, which is restored after
- * each run.
+ * On a full disk, compaction frees segments one run at a time. It borrows space from the reserve, which is restored after each run.
  *
- * A failure here is logged, and the work is tried again at the next occasion.
+ * If a background task fails, the failure is logged and the task is retried later.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -59,11 +58,11 @@ export interface MaintenanceOptions {
   readonly reserve: LogReserve;
   readonly checkpointer: Checkpointer;
   readonly checkpointAfterBytes?: number;
-  /** Bytes that recovery replayed. */
+  /** The number of log bytes that recovery replayed. */
   readonly bytesSinceCheckpoint: number;
   readonly segmentBytesMax: number;
   readonly compactionBytesPerSecond?: number;
-  /** See `CompactionLimits.deadBytesMin`; by default a few full segments. */
+  /** See `CompactionLimits.deadBytesMin`. Defaults to the size of a few segments. */
   readonly compactionDeadBytesMin?: number;
   readonly position: () => AppliedPosition;
   readonly syncLog: () => Promise<void>;
@@ -71,7 +70,7 @@ export interface MaintenanceOptions {
 
 /** The result of a compaction whose replaced files are still on the disk. */
 interface PendingResult {
-  /** The output's `Segment.cleanSequence` once the replaced files are deleted. */
+  /** The value that the output segment's `cleanSequence` gets once the replaced files are deleted. */
   readonly cleanSequence: number;
   /** Whether the replaced files may hold hints. */
   readonly replacesHints: boolean;
@@ -82,19 +81,19 @@ export class Maintenance {
   readonly #stop = new AbortController();
   /** The last queued task; never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
-  /** Segments replaced by a compaction; deleted after the next checkpoint. */
+  /** Segments that compaction has replaced. They are deleted after the next checkpoint. */
   #replaced: Segment[] = [];
   readonly #pending = new Map<Segment, PendingResult>();
   #bytesSinceCheckpoint: number;
-  /** Growth of the log at which the next maintenance pass checks whether a checkpoint is due. */
+  /** When `#bytesSinceCheckpoint` reaches this value, a maintenance pass checks whether a checkpoint is due. */
   #dueAfterBytes: number;
   #bytesSinceReserve = 0;
-  /** Earliest time to retry compaction on a full disk after it failed, on the monotonic clock. */
+  /** The earliest monotonic time at which a failed compaction of a full disk may be retried. */
   #nextRoomMs = 0;
-  /** Dead bytes that the last maintenance pass left. */
+  /** The number of dead bytes that remained after the last maintenance pass. */
   #deadBytesLeft = 0;
   #isPassQueued = false;
-  /** Whether a segment was finished after the last batch. */
+  /** Whether a segment has been sealed since the last batch was appended. */
   #hasSealed = false;
   #compactions = 0;
   #compactedBytes = 0;
@@ -121,7 +120,7 @@ export class Maintenance {
     return this.#compactedBytes;
   }
 
-  /** Counts growth of the log, and starts a maintenance pass when a checkpoint is due or a segment was finished. */
+  /** Counts bytes appended to the log. Starts a maintenance pass if a checkpoint may be due or a segment has been sealed. */
   appended(bytes: number): void {
     this.#bytesSinceCheckpoint += bytes;
     this.#bytesSinceReserve += bytes;
@@ -134,7 +133,10 @@ export class Maintenance {
     this.#queuePass();
   }
 
-  /** Starts a maintenance pass if deletes have left enough dead bytes; they hardly lengthen the log. To be called about once a second. */
+  /**
+   * Starts a maintenance pass if enough dead bytes have accumulated. Deletes barely grow the log, so `appended` alone would not trigger a
+   * pass for them. Call this method about once a second.
+   */
   checkDeadBytes(): void {
     const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
     const newBytes = this.#deadBytes - this.#deadBytesLeft;
@@ -147,17 +149,17 @@ export class Maintenance {
       .reduce((sum, { end, liveBytes }) => sum + end - liveBytes, 0);
   }
 
-  /** Notes a finished segment, which may be worth a compaction. The next batch starts the maintenance pass. */
+  /** Notes that a segment was sealed, and may now be worth compacting. The next appended batch starts a maintenance pass. */
   sealed(): void {
     this.#hasSealed = true;
   }
 
-  /** Writes a checkpoint after the queued work. Rejects with the disk's error. */
+  /** Writes a checkpoint once the queued tasks have finished. Rejects on an I/O error. */
   checkpoint(): Promise<void> {
     return this.#enqueue(() => this.#checkpoint());
   }
 
-  /** Copies the store to a new folder. Rejects with the disk's error or `BAD_REQUEST`. */
+  /** Copies the store to a new directory. Rejects with an I/O error or `BAD_REQUEST`. */
   backup(...[path, beforeEnd]: Parameters<Store['backup']>): Promise<void> {
     return this.#enqueue(async () => {
       await this.#checkpoint();
@@ -170,16 +172,16 @@ export class Maintenance {
   }
 
   /**
-   * Finishes the last segment with `seal`, and rewrites every segment with dead entries, oldest first. Entries that a segment keeps
-   * only because of older segments can then be removed.
+   * Calls `seal` to seal the last segment, then rewrites every segment that has dead entries. Going from oldest to newest also removes the
+   * entries that were needed only to supersede versions in older segments.
    */
   compactNow(seal: () => Promise<void>): Promise<void> {
     return this.#enqueue(() => this.#options.spares.without(() => this.#compactAll(seal)));
   }
 
   /**
-   * Frees dead bytes on a full disk. Returns whether it freed any. Never rejects: failed work is tried again at a later call.
-   * `seal` finishes the last segment if much of it is dead.
+   * Reclaims dead bytes on a full disk, and returns whether any were freed. Calls `seal` to seal the last segment if most of that segment
+   * is dead. Never rejects; a later call retries any failed work.
    */
   async makeRoom(seal: () => Promise<void>): Promise<boolean> {
     const { clock, spares, reserve } = this.#options;
@@ -205,7 +207,8 @@ export class Maintenance {
     if (last !== undefined && !last.sealed && last.liveBytes < last.end / 2) await seal();
     for (;;) {
       const candidates = this.#candidates();
-      // A run that fits into the reserve is sure to succeed. Without one, the disk may still have a free page.
+      // A run whose output fits into the reserve is sure to succeed. If there is none, try a run whose output fits into one disk block,
+      // since that much space may still be free.
       const plan =
         planForRoom(candidates, Math.min(segmentBytesMax, reserve.bytes)) ??
         planForRoom(candidates, storageLimits.diskPageBytes);
@@ -232,12 +235,12 @@ export class Maintenance {
     }
   }
 
-  /** The first run after the segment `doneId` that has dead entries, and whose output fits into one segment. */
+  /** Finds the next run to compact after the segment `doneId`. The run has dead entries, and its output fits into one segment. */
   #nextToClean(doneId: number): CompactionRun | undefined {
     const { index, segmentBytesMax, position } = this.#options;
     const segments = index.segments.inOrder();
     const isClean = (segment: Segment): boolean => segment.isSpotless && segment.cleanSequence > 0;
-    // All entries of such a segment are live, so none was superseded.
+    // All entries of a clean segment are live, so no entry up to the current sequence supersedes any of them.
     for (const segment of segments) if (isClean(segment)) segment.cleanSequence = position().sequence;
     const candidates = this.#candidates();
     let from = -1;
@@ -260,7 +263,7 @@ export class Maintenance {
     await this.#queue;
   }
 
-  /** Writes the last checkpoint, after `stop`, so that the next start has nothing to replay. */
+  /** Writes a final checkpoint, so that the next start has nothing to replay. Call it after `stop`. */
   async finish(): Promise<void> {
     if (this.#bytesSinceCheckpoint > 0 || this.#replaced.length > 0) await this.#checkpoint();
   }
@@ -313,7 +316,7 @@ export class Maintenance {
     };
   }
 
-  /** Deletes the files that compactions have replaced, by writing a checkpoint without them now. */
+  /** Deletes the files that compaction has replaced. This requires a new checkpoint that no longer refers to them. */
   async #deleteReplaced(): Promise<void> {
     if (this.#replaced.length === 0) return;
     await this.#checkpoint().catch((error: unknown) => {
@@ -324,30 +327,31 @@ export class Maintenance {
 
   async #checkpoint(): Promise<void> {
     const bytes = this.#bytesSinceCheckpoint;
-    // The count restarts even after a failure, or a full disk would be tried at every batch.
+    // Reset the count even if the checkpoint fails. Otherwise, on a full disk, every batch would trigger another attempt.
     this.#bytesSinceCheckpoint = 0;
     const { checkpointer, observer, reserve } = this.#options;
     if (reserve.isLent) {
       await this.#freeReplaced();
-      // A checkpoint only saves time, so it must leave the space that deletes and compaction need.
-      if (!(await this.#keepReserve())) throw new StoreError('DISK_FULL', 'no disk space for a checkpoint');
+      // A checkpoint only speeds up recovery, so it must not use the space that deletes and compaction need.
+      if (!(await this.#keepReserve()))
+        throw new StoreError('DISK_FULL', 'there is not enough disk space to write a checkpoint');
     }
     await this.#withRoom({ frees: false }, () => checkpointer.write());
-    observer.log('debug', 'checkpoint.written', 'the index was written out', { logBytes: bytes });
+    observer.log('debug', 'checkpoint.written', 'wrote a checkpoint of the index', { logBytes: bytes });
     await this.#bury();
   }
 
   async #bury(): Promise<void> {
     await this.#options.spares.bury(this.#replaced);
     this.#replaced = [];
-    // Until now a crash could bring back the replaced files, with entries that the compaction outputs lack.
+    // Advance `cleanSequence` only now. Until this point, a crash could have brought back the replaced files and their superseded entries.
     for (const [segment, { cleanSequence }] of this.#pending) segment.cleanSequence = cleanSequence;
     this.#pending.clear();
   }
 
   /**
-   * Frees the files that compactions have replaced, without waiting for a checkpoint. It removes all checkpoints, so that the
-   * next start reads the whole log, which no longer needs these files. Returns false if there are none.
+   * Deletes the files that compaction has replaced, without writing a checkpoint. Existing checkpoints refer to these files, so all
+   * checkpoints are deleted too, and the next start replays the whole log. Returns false if there are no replaced files.
    */
   async #freeReplaced(): Promise<boolean> {
     if (this.#replaced.length === 0) return false;
@@ -356,7 +360,7 @@ export class Maintenance {
     return true;
   }
 
-  /** Retries work that finds the disk full, as long as removing files can free space for it. */
+  /** Runs `work`. While it fails because the disk is full, removes expendable files and retries. Gives up when no such files are left. */
   async #withRoom<Result>(use: { readonly frees: boolean }, work: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
@@ -370,8 +374,8 @@ export class Maintenance {
   }
 
   /**
-   * Removes the next files that the store can do without. Work that `frees` space may also use the reserve, and the space of the
-   * last checkpoint. Returns false if nothing is left to remove.
+   * Frees disk space by removing the most expendable files. If `frees` is set, the caller's work will free space, so the reserve and the
+   * last checkpoint may be given up too. Returns false if nothing is left to remove.
    */
   async #giveWay({ frees }: { readonly frees: boolean }): Promise<boolean> {
     const { spares, checkpointer, reserve } = this.#options;
@@ -402,7 +406,7 @@ export class Maintenance {
       endSequence: segments[at + 1]?.sequence ?? this.#options.position().sequence,
       mayHoldHints: this.#mayHoldHints(segment),
       isPending: this.#pending.has(segment),
-      // Without its header, the number of entries before a segment is unknown.
+      // A segment with a corrupt header has sequence 0, meaning unknown. Compaction needs the sequences of both this segment and the next.
       isEligible:
         segment.sealed &&
         segment.isReadable &&
@@ -434,7 +438,7 @@ export class Maintenance {
       signal: this.#stop.signal,
     };
     const result = await this.#withRoom({ frees: true }, () => compact(options)).catch((error: unknown) => {
-      // The next plan reads less of the corrupt segment, or leaves it out.
+      // Only log the corruption. The next compaction copies just the live entries of the corrupt segment, or skips that segment.
       const code = errorCodeOf(error);
       if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED') return this.#report('compaction', error);
       throw error;
@@ -449,7 +453,7 @@ export class Maintenance {
     this.#compactedBytes += bytesRead;
   }
 
-  /** Sequence after the last batch of a finished segment, which is the start of the next one. */
+  /** The sequence at the end of a sealed segment, which is also the sequence at the start of the next segment. */
   #endSequence(segment: Segment): number {
     const segments = this.#options.index.segments.inOrder();
     const next = segments[segments.indexOf(segment) + 1];
@@ -466,7 +470,7 @@ export class Maintenance {
   }
 
   #report(what: string, error: unknown): void {
-    this.#options.observer.log('warn', 'maintenance.failed', `${what} failed; it is tried again later`, {
+    this.#options.observer.log('warn', 'maintenance.failed', `${what} failed and will be retried later`, {
       error: errorMessageOf(error),
     });
   }

@@ -1,6 +1,6 @@
 /**
- * Reads the records of a backup. For each key it returns the newest version that any node of the backup holds, as a replica or as
- * a hint, so every acknowledged write is covered. Siblings are merged.
+ * Reads the records of a backup. For each key, it returns the newest version among all nodes' records and hints, so every acknowledged
+ * write is covered. Siblings (concurrent versions) are merged.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -69,7 +69,7 @@ export class BackupRecords implements AsyncDisposable {
     return new BackupRecords(stores, partitions);
   }
 
-  /** Yields the records of a partition in pages, including tombstones. */
+  /** Yields the records of a partition in batches, including tombstones. */
   async *pagesOf(partition: number): AsyncGenerator<readonly StoredRecord[]> {
     const range = treeRange(treeRoot(partition), this.partitions);
     for (let from: Token | undefined = range.first; from !== undefined;) {
@@ -79,7 +79,8 @@ export class BackupRecords implements AsyncDisposable {
           orLateWrite(await this.#decided(record), page.writes.get(keyText(record))),
         ),
       );
-      // A blind write of the key with a group's name is a write of one key in that group, so it is yielded in addition to the group.
+      // A key group is a set of keys stored in one record, and one of those keys may have the same name as the group. A blind write under
+      // that name changes only that key, so yield the write in addition to the group's record.
       yield decided
         .flatMap((record) => record ?? [])
         .flatMap((record) => {
@@ -107,12 +108,15 @@ export class BackupRecords implements AsyncDisposable {
     return isCommitted ? after : before;
   }
 
-  /** Reads the first page of a range from all stores and merges the results. The merged page ends where the shortest of them ends. */
+  /**
+   * Reads the first page of a token range from every store, and merges the results. The merged page covers only the tokens that all of the
+   * stores' pages cover.
+   */
   async #page(range: TokenRange): Promise<{
     readonly records: readonly StoredRecord[];
     /**
-     * The latest blind (non-Paxos) write of each key. It is tracked separately because, while the write is only a hint, Paxos may rewrite
-     * an older value with a higher ballot, which then looks newer.
+     * The latest blind (non-Paxos) write of each key. These writes are tracked separately because they can be hidden: while a write exists
+     * only as a hint, Paxos may rewrite an older value under a higher ballot. The older value then looks newer than the write.
      */
     readonly writes: ReadonlyMap<string, StoredRecord>;
     readonly next: Token | undefined;
@@ -147,7 +151,10 @@ export class BackupRecords implements AsyncDisposable {
     return pages !== undefined && holdsGroup(record) ? keysOfGroup(record, pages) : [{ key, version, pages }];
   }
 
-  /** Whether the key of a record outside of its key group has since been written or deleted in that group. */
+  /**
+   * `outside` is a key's own record from before the key joined `group`. Returns whether the key has since been written or deleted in the
+   * group.
+   */
   async isSupersededIn(group: Uint8Array, outside: StoredRecord): Promise<boolean> {
     const held = await Promise.all(this.#stores.map(async (store) => await store.get(group, tokenOf(group))));
     const newest = held
@@ -159,7 +166,9 @@ export class BackupRecords implements AsyncDisposable {
     return record !== undefined && pages !== undefined && (await supersedesOutside(record, pages, outside));
   }
 
-  /** Whether a key of the key group in `record` has an acknowledged delete that had not reached the group at the time of the backup. */
+  /**
+   * Whether `key` has an acknowledged delete that had not reached its key group when the backup was taken. `record` is the group's record.
+   */
   async hasPendingDelete(record: StoredRecord, key: Uint8Array): Promise<boolean> {
     const token = tokenOf(key);
     const write = (await this.#page({ first: token, last: token })).writes.get(keyText(keyBytes(key)));
@@ -172,7 +181,9 @@ export class BackupRecords implements AsyncDisposable {
   }
 }
 
-/** As in a Paxos round, a plain write of the key with a group's name never replaces the group. */
+/**
+ * Merges two records of one key. As in a Paxos round, a blind write never replaces a key group that has the same name as the written key.
+ */
 function newerOf(held: StoredRecord, record: StoredRecord): StoredRecord {
   const [agreed, other] = held.agreed ? [held, record] : [record, held];
   if (!other.agreed && holdsGroup(agreed)) return agreed;

@@ -71,7 +71,8 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
     try {
       // The tombstone of a key that keeps siblings is written as a value, because it contains the causal context.
       const isDelete = tombstone && contentType !== siblingsType;
-      // When a key migrates into a key group, a tombstone remains at its former location. Replaying that tombstone would delete the key.
+      // When a key migrates into a key group (keys stored in one record), its former record becomes a tombstone. Restoring that tombstone
+      // would delete the migrated key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
       const parts = isDelete ? undefined : records.partsOf(content);
       const written =
@@ -122,7 +123,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   }
 }
 
-/** Groups the records into batches for concurrent writing. A batch may span several partitions, or cover only a part of one. */
+/** Groups the records into batches for concurrent writing. A batch may span several partitions, or only part of a partition. */
 async function* batchesOf(
   records: BackupRecords,
   from: number,
