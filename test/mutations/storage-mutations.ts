@@ -655,7 +655,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/storage/log-store.ts',
     find: "this.#writer.state === 'full' && (await this.#maintenance.makeRoom(() => this.#seal()))",
     replace: 'false',
-    tests: ['src/sim/scenarios/small-disks.test.ts'],
+    tests: ['src/storage/full-disk.test.ts'],
   },
   {
     name: 'full-disk-forgets-checkpoints-first',
