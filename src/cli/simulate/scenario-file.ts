@@ -1,6 +1,6 @@
 /**
- * A scenario file stores the seed and the plan (cluster, workload and faults) of one simulated run as JSON. It can be edited and rerun, and
- * it still reproduces the same plan if a later release derives a different one from the seed.
+ * A scenario file stores the seed and the plan (cluster, workload and faults) of one simulated run as JSON. The file can be edited and
+ * rerun. It keeps its plan even if a later release derives a different plan from the same seed.
  *
  * Validation is as strict as for `nodes.json`, because a misspelt fault would otherwise be silently ignored. Fields that older files lack
  * are optional. Fault kinds that a file omits are disabled.

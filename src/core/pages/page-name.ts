@@ -1,13 +1,13 @@
 /**
- * The name (id) of a B+tree page: the version id of the write that created the page, and a sequence number.
+ * The name (id) of a B+tree page: the version id of the write that created the page, followed by a sequence number.
  *
  *   0  u48  wall milliseconds
  *   6  u16  counter
  *   8  u32  CRC-32 of the writer's id (`actor`)
  *  12  u16  sequence number within the version; leaves are numbered first
  *
- * A version id is unique to one write, so a name is never reused and a page never changes. Once a page is unreferenced it is never
- * referenced again, even if replaying an old log restores it.
+ * A version id is unique to one write, so a name is never reused and a page never changes. An unreferenced page is never referenced again,
+ * even if a log replay restores the page.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint32, writeUint48 } from '../bytes.ts';

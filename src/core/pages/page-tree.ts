@@ -61,10 +61,10 @@ export class MissingPages extends Error {
   }
 }
 
-/** Maximum number of missing pages that one read reports. The limit ensures that they all fit in memory for the retry. */
+/** Maximum number of missing pages that one read reports. The limit ensures that all reported pages fit in memory for the retry. */
 const missingMax = 1_024;
 
-/** The default page size limits. An edit writes one page per tree level, which adds up to about one disk block. */
+/** The default page size limits. An edit writes one page per tree level, and together these pages fill about one disk block. */
 export const pageLimits: PageLimits = { pageBytesMax: 1_024, inlineBytesMax: 256, rootBytesMax: 8_192 };
 
 const noBytes = new Uint8Array(0);
@@ -294,8 +294,8 @@ export class PageTree {
   }
 
   /**
-   * Prepares this tree to be stored as the value of a key. `home` is the key's current tree, or undefined for a new key. If this tree's
-   * pages belong to a different key, all of them are copied.
+   * Prepares this tree to be stored as the value of a database key. `home` is that key's current tree, or undefined for a new key. If this
+   * tree's pages are stored under a different database key, all of them are copied.
    */
   within(home: PageTree | undefined): PageTree {
     const source = home === undefined ? noPages : home.#source;

@@ -39,7 +39,9 @@ export interface TreesPage {
 export interface Entry {
   /** The sort key; empty in a tree that is ordered by position. */
   readonly key: Uint8Array;
-  /** The value. When the entry is stored, nested trees move to a page of their own and are replaced here by a `LongValue`. */
+  /**
+   * The value. When the entry is stored, any nested trees move to a separate page, and this field becomes a `LongValue` that refers to it.
+   */
   readonly value: Uint8Array | LongValue | TreesPage;
   /** Expiry time in wall-clock milliseconds; 0 if the entry never expires. */
   readonly expiresAtMs: number;
@@ -126,8 +128,8 @@ export function namesIn(page: Page): PageName[] {
 }
 
 /**
- * Extracts the page names that an encoded page refers to, without decoding it fully. If `from` is given, returns only pages written at or
- * after that time.
+ * Returns the names of the pages that an encoded page refers to, without fully decoding the page. If `from` is given, includes only pages
+ * written at or after that time.
  */
 export function namesInBytes(page: Uint8Array, from?: HlcTime): PageName[] {
   const kind = kinds[page[0] ?? kinds.length];
@@ -382,7 +384,10 @@ function textBytes(length: number): number {
 class PageWriter {
   readonly #bytes: Uint8Array;
   #at = 0;
-  /** A byte range of a stored page that is still to be copied. Adjacent items extend the range, so that they are copied in one call. */
+  /**
+   * A byte range of a stored page that is still to be copied. Adjacent entries or branches extend the range, so that one call copies them
+   * all.
+   */
   #source: Uint8Array = noBytes;
   #start = 0;
   #end = 0;

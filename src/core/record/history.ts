@@ -1,12 +1,12 @@
 /**
  * The history of a consensus version (a version written through Paxos): its most recent ancestors, newest first.
  *
- * A coordinator that received no reply to a write uses the history to find out whether the write took effect. Every consensus version is
+ * If a coordinator receives no reply to a write, it uses the history to find out whether the write took effect. Every consensus version is
  * derived from the newest version in a prepare quorum, so the versions that took effect form a single chain. If the chain has a later
  * version but lacks the attempted write, that write can never take effect.
  *
- * A dot is a version id: a hybrid logical clock timestamp and the actor (node and disk generation) that issued it. A rewrite is a version
- * that stores an unchanged value under a later ballot.
+ * A dot is a version id: a hybrid logical clock timestamp plus the actor (node and disk generation) that issued the timestamp. A rewrite is
+ * a version that stores an unchanged value under a later ballot.
  */
 
 import { crc32 } from '../crc32.ts';
@@ -30,8 +30,8 @@ export interface History extends TaggedFields {
   /** True if the list is complete, meaning that its oldest ancestor had no predecessor. */
   readonly isWhole: boolean;
   /**
-   * True if the version is a rewrite, such as the result of a failed conditional write. It repeats the value of its first ancestor. A
-   * rewrite is not a new link in the chain, since clients see the same value as before.
+   * True if the version is a rewrite: it repeats the value of its first ancestor, for example after a failed conditional write. A rewrite
+   * is not a new link in the chain, since clients see the same value as before.
    */
   readonly repeats: boolean;
 }
@@ -43,8 +43,8 @@ export interface VersionWithHistory extends Dot {
 
 export const ancestorsMax = 8;
 /**
- * Maximum number of ancestors if the value is a B+tree. Such a value may hold a whole group of keys, which many clients update through all
- * nodes. So more versions can be written before a coordinator checks the outcome of its attempt.
+ * Maximum number of ancestors if the value is a B+tree. Such a value may hold a whole group of keys, which many clients update
+ * concurrently. The limit is higher because more versions can be written before a coordinator checks the outcome of its attempt.
  */
 export const treeAncestorsMax = 64;
 /** Maximum number of rewrites in a history. More would displace the ancestors that show whether a write took effect. */
@@ -69,13 +69,13 @@ export function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
  * The time at which a client last wrote the key. A rewrite preserves this time, although its ballot is later. An imported value keeps its
  * original time.
  *
- * Rewrites come from recovery rounds, failed conditional writes, aborted transactions, transactions that only read the key, and reads that
- * protect a cached value from eviction.
+ * Rewrites are caused by Paxos recovery, failed conditional writes, aborted transactions, transactions that only read the key, and reads
+ * that protect a cached value from eviction.
  */
 export function writtenOf(version: VersionWithHistory): HlcTime {
   const { history } = version;
   if (history === undefined) return writtenTime(version);
-  // compat(level 4): a rewrite has no `written` field, so use the timestamp of its first ancestor.
+  // compat(level 4): at this level a rewrite has no `written` field, so use the timestamp of its first ancestor.
   return history.written ?? (history.repeats ? history.ancestors[0] : undefined) ?? version;
 }
 
@@ -92,8 +92,8 @@ export function writeTimesOf(version: VersionWithHistory): WriteTimes {
 }
 
 /**
- * Builds the history for the successor of `held`. `repeats` is true if the successor is a rewrite. If `held` is unreadable, the result is
- * an empty history that is marked incomplete.
+ * Builds the history for the successor of `held`, the stored version. `repeats` is true if the successor is a rewrite. If `held` is
+ * unreadable, the result is an empty history that is marked incomplete.
  */
 export function historyAfter(
   held: VersionWithHistory | 'unreadable' | undefined,
@@ -161,7 +161,7 @@ export function valueTime(held: VersionWithHistory): HlcTime {
   return first ?? held;
 }
 
-/** Whether `dot` identifies `held`, or an earlier version of which `held` is a rewrite. */
+/** Whether `dot` identifies `held` itself, or an earlier version whose value `held` has rewritten unchanged. */
 export function isValueOf(held: VersionWithHistory, dot: Dot): boolean {
   if (compareDots(held, dot) === 0) return true;
   if (held.history?.repeats !== true) return false;
@@ -179,8 +179,8 @@ export type Fate = 'took-effect' | 'never' | 'unknown';
 
 /**
  * Determines the outcome of an attempted write from the history of the stored version. The replicas must already have promised a higher
- * ballot, so that the attempt can no longer be accepted. `floorMs` is their highest tombstone GC watermark; tombstones at or below it may
- * have been purged.
+ * ballot, so that the attempt can no longer be accepted. `floorMs` is the highest tombstone GC watermark among those replicas. Tombstones
+ * at or below the watermark may have been purged.
  */
 export function fateOf(attempt: Dot, held: VersionWithHistory | undefined, floorMs: number): Fate {
   const beforeAll: Fate = attempt.wallMs > floorMs ? 'never' : 'unknown';

@@ -1,11 +1,11 @@
 /**
  * A cell: the in-memory working copy of one key while commands run on it.
  *
- * A single command, the commands of a transaction, or the calls of a script modify the cell in order; then the store writes the result
- * once. A cell is loaded from the stored value, and discarded afterwards; a retry gets a fresh cell.
+ * A cell is loaded from the stored value. The commands of one operation modify the cell in order, and then the store writes the result
+ * once. The cell is then discarded, so a retry gets a fresh cell.
  *
- * An operation is one command, script, transaction or batch that runs against the store. A key group is a set of keys, such as those with
- * one {hash tag}, that are replicated and updated as one unit.
+ * An operation is one command, script, transaction or batch that runs against the store. A key group is a set of keys that are replicated
+ * and updated as one unit, such as the keys that share a {hash tag}.
  */
 
 import type { MaybeParts } from '../../core/parts.ts';
@@ -43,7 +43,7 @@ export interface OperationOfCells {
   nextSeed?(): number;
   /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
-  /** Whether any client is running `MONITOR`. If so, commands that scripts call must be reported. */
+  /** Whether any client is running `MONITOR`. If so, each command that a script runs must be reported to those clients. */
   readonly isWatched?: boolean;
   /** The operation's key group; absent in a single-key operation. */
   readonly group?: GroupInOperation | undefined;
@@ -81,7 +81,10 @@ export interface GroupInOperation {
   readonly server: { readonly database: Database; readonly scanPlaces: ScanPlaces };
   /** The key of the record that stores the group. */
   readonly name: Uint8Array;
-  /** Lists the group's stored key names in order, one page at a time. If more keys may follow, pass `last` as `after` to continue. */
+  /**
+   * Lists the stored names of the group's keys in order, up to `limit` at a time. To continue the listing, pass the returned `last` as
+   * `after`.
+   */
   readonly keysAfter: (
     after: Uint8Array | undefined,
     limit: number,
@@ -153,8 +156,8 @@ export class KeyCell {
   }
 
   /**
-   * Returns the cell of another key in the same operation, or this cell if `key` is its own name. `database` defaults to this key's
-   * database. Throws `CommandError` if the key can't be added to the operation.
+   * Returns the cell of another key in the same operation, or this cell if `key` names this cell's key. Throws `CommandError` if the key
+   * can't be added to the operation.
    */
   beside(key: Buffer, database = this.database): KeyCell {
     if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
@@ -285,8 +288,8 @@ export class KeyCell {
   }
 
   /**
-   * Runs one command on this cell. If the command changes the key but raises no keyspace event, `event` is raised by default. Pass an empty
-   * `event` for no default.
+   * Runs one command on this cell. If the command changes the key but raises no keyspace event itself, this method raises `event`. Pass an
+   * empty `event` to disable this.
    */
   during<Result>(
     event: string,

@@ -43,7 +43,7 @@ export interface DecidedPart {
 export interface DecidedChange {
   readonly change: PendingUpdate;
   outcome: Outcome;
-  /** The records that the update has written. */
+  /** The records that the update writes. */
   readonly changed: readonly NamedKey[];
 }
 
@@ -51,9 +51,7 @@ export interface DecidedChange {
 export interface Decided {
   readonly changes: readonly DecidedChange[];
   readonly parts: readonly DecidedPart[];
-  /**
-   * Whether the round is a transaction, meaning that it uses several records and changes at least one. It then needs a two-phase commit.
-   */
+  /** Whether the round is a transaction: it uses several records and changes at least one. A transaction needs a two-phase commit. */
   readonly isTransaction: boolean;
 }
 
@@ -73,8 +71,8 @@ export interface Deciding {
 const longMsMin = 5;
 
 /**
- * After this time, a slow update function continues in a new round. The new prepare phase reveals whether another node has changed the
- * records.
+ * If a slow update function runs for longer than this, it continues in a new round. That round's prepare phase reveals whether another node
+ * has changed the records.
  */
 const roundMsMax = 200;
 
@@ -82,8 +80,9 @@ const roundMsMax = 200;
 const valuesPerRound = 4;
 
 /**
- * Applies as many updates as fit in one round, fetching any B+tree pages that this node lacks. An update fails if it is too large for a
- * round of its own. Returns undefined if a page is unavailable, and `unfinished` if the first update needs more time.
+ * Applies as many updates as fit in one round, fetching any B+tree pages that this node lacks. An update fails if it exceeds the size
+ * limits even when it is alone in the round. Returns undefined if a page is unavailable, and `unfinished` if the first update needs more
+ * time.
  */
 export async function decide(
   changes: readonly PendingUpdate[],
@@ -153,8 +152,8 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
     }
     if (outcome === undefined || change.wanted.length > 0) continue;
     if (outcome === 'unfinished') {
-      // A slow update function can resume only if its inputs are stored versions, not results of earlier updates in this batch. So it runs
-      // first in the next round.
+      // A slow update function can resume only if its inputs are stored versions, not results of earlier updates in this batch. So end the
+      // batch here, and run this update first in the next round.
       if (decided.length > 0) break;
       return outcome;
     }
@@ -171,8 +170,8 @@ function stateOf(states: States, name: string): KeyState {
 }
 
 /**
- * Deduplicates retries (P4). Returns the update's outcome if an earlier attempt was, or may have been, applied. This covers both earlier
- * rounds of this request and earlier requests that it retries.
+ * Deduplicates retries (P4). Returns the update's outcome if an earlier attempt was, or may have been, applied. An earlier attempt is
+ * either a previous round of this request, or a previous request of which this one is a retry.
  */
 function earlierOutcome(change: PendingUpdate, states: States): Outcome | undefined {
   let isForgotten = false;
@@ -203,14 +202,15 @@ function fateOfRetry(attempt: Dot, promised: Promised, { purpose }: PendingUpdat
   // A plain (last-write-wins) write always replaces an unreadable value, even if that value came from its own earlier attempt.
   if (isUnreadable === true) return isPlain ? 'never' : 'unknown';
   const fate = fateIn(promised, attempt);
-  // Plain writes overwrite each other without leaving a history. So the attempt can be treated as applied and then overwritten.
+  // Plain writes overwrite each other without leaving a history. So if a plain write's outcome is unknown, treat it as applied and then
+  // overwritten.
   const isOverwritten = isPlain && fate === 'unknown' && newest !== undefined && isPlainValue(newest);
   return isOverwritten ? 'took-effect' : fate;
 }
 
 /**
- * The outcome when an earlier attempt is older than the key's version history (P4). It lists no attempts, because another retry could not
- * determine their outcome either.
+ * The outcome when the key's version history does not reach back to an earlier attempt (P4). `attempts` is empty, because another retry
+ * could not determine the result either.
  */
 const forgotten: Outcome = {
   kind: 'unknown',
@@ -305,8 +305,8 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
     const { isChanged } = state;
     // In a transaction, a changed value keeps the dot of its update. Every other version gets the round's ballot as its dot.
     const own = (isTransaction && isChanged && state.dot) || dot;
-    // Clients get the base's dot for an unchanged value. If the base is itself a rewrite (the same value under a later ballot), they get
-    // this round's ballot instead.
+    // If the value is unchanged, clients are given the base's dot. But if the base is itself a rewrite (the same value under a later
+    // ballot), clients are given this round's ballot.
     const keepsName = isTransaction || (!isChanged && part.promised.newest?.history?.repeats !== true);
     if (!keepsName && state.dot !== undefined) rename(changes, state.dot, dot);
     const transaction = isChanged && changed > 1 ? dot : undefined;
@@ -316,7 +316,7 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
   return { changes, parts, isTransaction };
 }
 
-/** Replaces `last` in the outcomes with `dot`, the id under which the round stores that version. */
+/** Replaces the dot `last` with `dot` in the outcomes, because the round stores that version under `dot`. */
 function rename(changes: readonly DecidedChange[], last: Dot, dot: Dot): void {
   for (const decided of changes) {
     const { outcome } = decided;

@@ -94,7 +94,7 @@ export function unreadable(): StoreError {
 
 export class KeyState {
   readonly promised: Promised;
-  /** Whether an applied update reads or writes the key. If so, the round must write a new version of it. */
+  /** Whether an applied update reads or writes the key. If so, the round must write a new version of the key. */
   isUsed = false;
   readonly #newest: StoredRecord | undefined;
   /** True if too few replicas can read the value, and no update has replaced it yet. */
@@ -139,8 +139,8 @@ export class KeyState {
   }
 
   /**
-   * The time of the last client write or delete of the key. For an absent key this is the cache's eviction cutoff, since any write up to
-   * that time may have been evicted.
+   * The time at which a client last wrote or deleted the key. For an absent key, this is the cache's eviction cutoff, since any write up to
+   * the cutoff may have been evicted.
    */
   get #lastWritten(): HlcTime {
     if (this.#isChanged && this.#dot !== undefined) return this.#written ?? this.#dot;

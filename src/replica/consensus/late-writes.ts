@@ -17,8 +17,8 @@ import type { NamedKey } from './pending-update.ts';
 /** Merges a late write into the base (`promised.newest`). Returns `promised` unchanged if the write is superseded. */
 export function withLateWrite(promised: Promised, late: StoredRecord, checksum: Checksum): Promised {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = promised;
-  // The record may now store a key group with the same name as the key. In that case groups/outside-keys.ts applies the write inside the
-  // group.
+  // A key group may since have been created under this key's name, so the record now stores that group. In that case groups/outside-keys.ts
+  // applies the write inside the group.
   if (isUnreadable || (base !== undefined && holdsGroup(base))) return promised;
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
@@ -33,8 +33,8 @@ export function withLateWrite(promised: Promised, late: StoredRecord, checksum: 
 }
 
 /**
- * Creates a tombstone dated at the cache's eviction cutoff. A transaction's write intent stores it as the old value of an absent key (C3).
- * The key may have had a real tombstone that was evicted, and older late writes must still lose to that delete.
+ * Creates a tombstone dated at the cache's eviction cutoff. A transaction's write intent stores this tombstone as the old value of an
+ * absent key (C3). The reason is that the key's real tombstone may have been evicted, and older late writes must still lose to that delete.
  */
 export function tombstoneAtCutoff(
   { source: key }: NamedKey,

@@ -3,8 +3,8 @@
  * promises is called the base. Accept asks the replicas to store a new version derived from the base. Requests that are ready at the same
  * time share one RPC to each peer.
  *
- * An intent is a transaction's provisional write. It holds the key's old and new values (before and after images). A plain version is one
- * written without Paxos. Rule ids refer to docs/internals/consensus.md.
+ * An intent is a transaction's provisional write. It holds the key's old and new values (before and after images). A plain version is a
+ * version that was written without Paxos. Rule ids refer to docs/internals/consensus.md.
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -43,7 +43,8 @@ export function lengthOf(pages: readonly RunPage[]): number {
 }
 
 /**
- * The result for a replica that is down. After a placement change, all replies are ignored, so this result also replaces the local reply.
+ * The result for a replica that is down. It also replaces the local replica's reply after a placement change, since all replies must then
+ * be ignored.
  */
 const unreachable = { kind: 'unreachable' } as const;
 
@@ -84,8 +85,8 @@ export class PaxosPhases {
 
   /**
    * Runs the prepare phase. Resolves to the combined promises once a quorum has promised. Resolves to undefined if there is no quorum, or
-   * if the key is configured to keep siblings (concurrent values). If siblings remain from an earlier configuration, the newest is used as
-   * the value.
+   * if the key is configured to keep siblings (concurrent values). If siblings remain from an earlier configuration, the newest sibling is
+   * used as the value.
    */
   prepare(prepare: StoredRecord, holders: Holders, span?: Span): Promise<Promised | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
@@ -112,8 +113,9 @@ export class PaxosPhases {
             intent = held.newest;
           if (held.newest.agreed && (agreed === undefined || compareDots(held.newest, agreed) > 0))
             agreed = held.newest;
-          // A key group may have the same name as a key. A replica that missed the group's creation may hold a later plain write of that
-          // key, which must not replace the whole group. No quorum can have stored the write, so hinted handoff will deliver it.
+          // A key group may have the same name as an ordinary key. A replica that missed the group's creation may hold a later plain write
+          // of that key. That write must not replace the whole group. No quorum can have stored the write, so hinted handoff will deliver
+          // it later.
           if (!newest.agreed && agreed !== undefined && holdsGroup(agreed)) newest = agreed;
         }
         floorMs = Math.max(floorMs, held?.floorMs ?? 0);
@@ -178,8 +180,8 @@ export class PaxosPhases {
   }
 
   /**
-   * Sends B+tree pages before the accept, until the remaining pages fit in one RPC. Returns the remaining pages. A replica that does not
-   * receive some pages fetches them from other replicas.
+   * Sends B+tree pages before the accept, until the remaining pages fit in one RPC. Returns the remaining pages. If a replica misses any
+   * pages, it fetches them from other replicas.
    */
   async sendAhead(pages: readonly RunPage[], { owners }: Holders): Promise<readonly RunPage[]> {
     const { config, isUp } = this.nodeContext;
@@ -247,8 +249,8 @@ export class PaxosPhases {
       this.#answer(owner, prepare, { newest, ...bounds });
       return;
     }
-    // The replica promised but did not include its record. Fetching it now is safe, because the record is at least as new as when the
-    // promise was made.
+    // The replica promised but did not include its record. Fetching the record now is safe, because it can only have become newer since the
+    // promise.
     const { calls, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const onHeld = (held: HeldRecords | undefined): void => {
@@ -271,7 +273,8 @@ export class PaxosPhases {
   }
 
   /**
-   * Reports a replica's promise. Treats it as a refusal if the record was corrupted in transit, or if its version is not below the ballot.
+   * Reports a replica's promise. The promise counts as a refusal if the returned record was corrupted in transit, or if that record's
+   * version is not below the ballot.
    */
   #answer(owner: NodeId, { record: prepare, onAnswer }: Prepare, held: Promised): void {
     const { newest } = held;

@@ -10,13 +10,13 @@
  *    succeeds.
  *
  * The commit point is always a single write. For one record, it is that record's accept. A transaction first writes an intent (a
- * provisional value, core/record/write-intent.ts) to each record. It then commits by adding an entry to a ledger, a key that stores
- * transaction outcomes (transactions/transaction-ledgers.ts). That commit is itself an update of one record.
+ * provisional value, core/record/write-intent.ts) to each record. The transaction then commits by adding an entry to a ledger, which is a
+ * key that stores transaction outcomes (transactions/transaction-ledgers.ts). That commit is itself an update of one record.
  *
  * A batch that changes nothing rewrites the current values under its ballot (P3). If every rewrite is chosen, the values form a consistent
  * snapshot.
  *
- * An accept that missed its quorum may still be chosen. So the next round looks for that version in the base's history (P4,
+ * A version whose accept missed its quorum may still be chosen. So the next round looks for that version in the base's history (P4,
  * core/record/history.ts). If it finds the version, it reports the original outcomes instead of applying the updates again.
  */
 
@@ -96,8 +96,8 @@ export class Round {
   /** Whether any local copy is an intent. The round must then replace that intent, even if no value changes. */
   #hasIntentCopy = false;
   /**
-   * Records whose promises must be written to disk (F6). After a crash, their local copies alone would not make this replica refuse plain
-   * writes.
+   * Records for which this node must write its promise to disk (F6). Otherwise, after a crash, nothing in their local copies would make
+   * this replica refuse plain writes.
    */
   #unguarded: NamedKey[] | undefined;
 
@@ -140,7 +140,7 @@ export class Round {
     }
   }
 
-  /** Reports a violated invariant, after which the round sends nothing more. The simulator fails any run that increments this counter. */
+  /** Reports a violated invariant. The round then sends nothing more. In the simulator, any increment of `agreement.bugs` fails the run. */
   #onBug(error: unknown): void {
     const { observer } = this.#nodeContext;
     observer.count('agreement.bugs');
@@ -202,8 +202,8 @@ export class Round {
   }
 
   /**
-   * Whether the stored version makes this replica refuse plain writes, even after a crash (A3). Any version written through Paxos does,
-   * except a tombstone that is old enough to be purged soon.
+   * Whether the stored version makes this replica refuse plain writes, even after a crash (A3). This is true of every version written
+   * through Paxos, except a tombstone that is old enough to be purged soon.
    */
   #keepsPlainOut(stored: StoredRecord | undefined): boolean {
     const { clock, config } = this.#nodeContext;
@@ -214,8 +214,8 @@ export class Round {
   }
 
   /**
-   * Waits for a local disk write, and resolves to false if it is slow or fails. The other replicas can then form a prepare quorum without
-   * this node.
+   * Waits for a local disk write, and resolves to false if the write is slow or fails. The round then falls back to a prepare phase, in
+   * which the other replicas can form a quorum without this node.
    */
   #isSoonOnDisk(storing: Promise<boolean | void>): Promise<boolean> {
     return new Promise((resolve) => {
@@ -344,8 +344,8 @@ export class Round {
       : undefined;
     if (!isPrepared && !this.#promise(decided.parts, ballot)) return failed;
     const isKept = this.#unguarded === undefined || (await this.#promiseOnDisk(this.#unguarded, ballot));
-    // An update may have timed out meanwhile, and told its client that nothing was changed. It must not be applied now, so the rest of the
-    // batch is retried without it.
+    // An update may have timed out meanwhile, and its client may have been told that nothing was changed. That update must not be applied
+    // now, so the rest of the batch is retried without it.
     if (!isKept || !this.#isValid(ballot) || decided.changes.some(({ change }) => change.isSettled)) {
       const { promises } = this.#nodeContext.replica;
       if (!isPrepared) for (const { part } of decided.parts) promises.endPromise(part.key, ballot.dot, false);
@@ -379,7 +379,7 @@ export class Round {
       if (own.length > 1) change.fail(unreadable());
       change.isSolitary = true;
       // The history of an unreadable version can't be checked for earlier attempts. The update can still proceed if all replicas refused
-      // those attempts, since this ballot's promises prevent them from being accepted later.
+      // those attempts. The promises for this ballot ensure that the attempts can't be accepted later.
       if (parts.length > 1 || change.isSettled || change.attempts.some(({ isRefused }) => !isRefused))
         return false;
       change.attempts = [];
@@ -398,8 +398,8 @@ export class Round {
   }
 
   /**
-   * Confirms updates that changed nothing when applied to the local copy. Reads the chosen version from a majority, and completes the
-   * updates if they leave that version unchanged too.
+   * Confirms that updates which left the local copy unchanged really are no-ops. Reads the chosen version from a majority, and completes
+   * the updates if they leave that version unchanged too.
    */
   async #confirm(decided: Decided, { key, promised: { newest } }: Part, ballot: Ballot): Promise<RoundEnd> {
     const { clock, checksum } = this.#nodeContext;
@@ -447,8 +447,8 @@ export class Round {
   }
 
   /**
-   * Persists the fast path's promise (F6). A crash loses in-memory promises. After the restart, the node refuses Paxos writes with ballots
-   * that it may have promised (F5). It still accepts plain writes, to avoid blocking keys that never use Paxos. A key's first Paxos update
+   * Persists the fast path's promise (F6). A crash loses in-memory promises. After the restart, the node refuses any Paxos write that could
+   * violate a lost promise (F5). But it still accepts plain writes, to avoid blocking keys that never use Paxos. A key's first Paxos update
    * must therefore persist its promise before sending the accept.
    */
   #promiseOnDisk(keys: readonly NamedKey[], { dot }: Ballot): Promise<boolean> {
@@ -497,7 +497,7 @@ export class Round {
     const dots = new Map(parts.map(({ part, record }) => [part.key.name, record.version.dot]));
     for (const { change, changed } of changes)
       change.committing = [...new Set(changed.flatMap(({ name }) => dots.get(name) ?? []))];
-    // The client's request may have a longer timeout than the update of the ledger.
+    // The client's request may have a longer timeout than the ledger update, so give the commit the extra time.
     const endMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
     const isCommitted = await ledgers.commit({
       ...transaction,

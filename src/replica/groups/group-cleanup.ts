@@ -27,8 +27,8 @@ export interface GroupCleanupOptions {
 export class GroupCleanup {
   readonly #options: GroupCleanupOptions;
   /**
-   * Whether this node has seen a migration since its last cleanup. Only the first live member runs the cleanup, but every node tracks this
-   * flag in case it has to take over.
+   * Whether this node has seen a migration since the last cleanup. Only the first live member runs the cleanup, but every node tracks this
+   * flag so that any node can take over.
    */
   #isDue = false;
 
@@ -47,7 +47,7 @@ export class GroupCleanup {
 /** Cleans up all groups. Resolves to false if the cleanup is incomplete and must be retried. */
 async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
   const { records, keys } = options;
-  // Groups that were updated during the migration have no expiry, so only such groups need cleanup.
+  // A group that was updated during the migration has no expiry. So only groups without an expiry need cleanup.
   const isKept = ({ key, digest }: KeyEntry): boolean => {
     const group = digest.tombstone || digest.expiresAtMs !== 0 ? undefined : keys.groupOf(keyBytes(key));
     return group !== undefined && equalBytes(group, key);

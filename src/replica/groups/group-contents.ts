@@ -1,4 +1,6 @@
-/** Reads the keys and values of a key group (a set of keys stored in one record) without a running node, for example from a backup. */
+/**
+ * Reads the keys and values of a key group (a set of keys stored in one record). It needs no running node, so it also works on a backup.
+ */
 
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/hybrid-logical-clock.ts';
@@ -17,9 +19,7 @@ export interface KeyContent {
   readonly pages: TreePages | undefined;
 }
 
-/**
- * Whether the group in `record` supersedes `outside`, a key's standalone record. It does if it has a newer value or tombstone for that key.
- */
+/** Whether the group in `record` has a newer value or tombstone for a key than `outside`, the key's standalone record. */
 export async function supersedesOutside(
   record: StoredRecord,
   pages: TreePages,
@@ -30,8 +30,8 @@ export async function supersedesOutside(
 }
 
 /**
- * Whether `late` would take effect if it were replayed on the group in `record`. `late` is a non-consensus write made before its key joined
- * the group.
+ * Whether `late` would take effect if it were replayed on the group in `record`. `late` is a non-consensus write that was made before its
+ * key joined the group.
  */
 export async function adoptsLateWrite(
   record: StoredRecord,

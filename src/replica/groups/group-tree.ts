@@ -19,12 +19,12 @@
  *
  * Expired keys are hidden, and later updates remove them. Once all keys have expired, the record expires too. A deleted key has no entry.
  *
- * A migration moves existing keys into the group. While a key is being moved, its entry has a reserved expiry that hides it. For a large
+ * A migration moves existing keys into the group. While a key is being moved, its entry is hidden by a reserved expiry value. For a large
  * collection, the entry holds the part that has been copied so far.
  *
- * During a migration, hinted handoff may still deliver older non-consensus writes. To tell whether they are superseded, the group keeps
- * the write times of all its keys. A delete leaves a tombstone (an entry with a second reserved expiry), expired entries stay, and the
- * record does not expire. `group-cleanup.ts` removes these entries after the migration.
+ * During a migration, hinted handoff may still deliver older non-consensus writes. To tell whether such a write is superseded, the group
+ * keeps the write times of all its keys. A delete leaves a tombstone (an entry with another reserved expiry value), expired entries stay,
+ * and the record does not expire. `group-cleanup.ts` removes these entries after the migration.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
@@ -59,7 +59,10 @@ export interface ChangedAt {
   readonly nowMs: number;
   /** Whether a key may also exist outside the group; undefined once the migration is complete. */
   readonly mayBeOutside?: ((key: Uint8Array) => boolean) | undefined;
-  /** Keys that were absent when they were read. Deletes of these keys are skipped. The Lua scripts of job queues often delete such keys. */
+  /**
+   * Keys that were absent when they were read. Deletes of these keys are skipped as an optimisation: the Lua scripts of job queues often
+   * delete absent keys.
+   */
   readonly absent?: ReadonlySet<Uint8Array>;
 }
 
@@ -100,8 +103,8 @@ export class GroupTree {
   }
 
   /**
-   * Opens the group whose record has the key `record` and the value `held`. `limits` applies only to a new group. If updates must keep the
-   * write times of all keys, pass the record's write times as `ofRecord`.
+   * Opens a group. `record` is the key of the group's record, and `held` is that record's value. `limits` applies only to a new group. If
+   * updates must keep the write times of all keys, pass the record's write times as `ofRecord`.
    */
   static of(
     held: HeldValue | undefined,
@@ -112,8 +115,8 @@ export class GroupTree {
     const [tree] = held?.trees ?? [];
     if (held?.contentType === groupType && tree !== undefined) return new GroupTree(tree, ofRecord);
     const empty = tree?.removeRange(0, tree.length) ?? PageTree.of([], noPages, limits);
-    // An ordinary key may have had the same name as the group. Its value becomes the group's first entry. If it had no value and write
-    // times are kept, that entry is a tombstone.
+    // An ordinary key may have had the same name as the group. That key's value becomes the group's first entry. If the key had no value
+    // and write times are kept, the first entry is a tombstone.
     const first =
       held === undefined
         ? ofRecord && entryOf(record, tombstone, { ...ofRecord.written, actor: '' })
@@ -242,8 +245,8 @@ export class GroupTree {
   }
 
   /**
-   * Removes a limited number of expired entries and tombstones, and sets the record to expire with its last key. `held` is the record's
-   * value.
+   * Removes a limited number of expired entries and tombstones, and sets the record's expiry to the latest expiry of its keys. The first
+   * argument is the record's current value.
    */
   cleaned({ expiresAtMs }: HeldValue, nowMs: number): Change {
     const expired = this.#tree.expired(nowMs, replicaLimits.expiredPerChange);

@@ -12,7 +12,7 @@ import {
 import { publicWordsOf, shownWordsOf } from '../admin/shown-words.ts';
 import type { Session } from '../session.ts';
 
-/** How many arguments, and how many bytes of each, are recorded. The limits are those of the Redis slow log. */
+/** Limits on the number of recorded arguments and on the bytes of each. They match the limits of the Redis slow log. */
 const shown = { wordsMax: 32, bytesMax: 128 } as const;
 
 interface FinishedCall {
@@ -42,7 +42,7 @@ export function noteCall(session: Session, { reply, tookMs, token, isWrite, call
   recent.noteSlow(finishedCall(session, call(), tookMs), error && failureOf(error, reply, call()));
 }
 
-/** Finds a server-side error among the replies of an `EXEC` whose commands ran separately, not atomically. Prefers an `UNKNOWN` error. */
+/** Finds a server-side error in the reply of a non-atomic `EXEC`, whose commands ran separately. Prefers an `UNKNOWN` error. */
 function faultAmong(replies: readonly Reply[], { command }: Call): ErrorReply | undefined {
   if (command.name !== 'exec') return undefined;
   const faults = replies

@@ -1,8 +1,8 @@
 /**
  * A Redis hash, with optional per-field expiry.
  *
- * Field expiries are kept in a separate sorted set, so expired fields can be counted without reading them. Expired fields stay stored until
- * a write removes them, and `hideExpired` hides them. Exports do not call `hideExpired`, so they see all fields.
+ * Field expiries are kept in a separate sorted set, so expired fields can be counted without reading them. An expired field stays stored
+ * until a write removes it. Until then, `hideExpired` hides it from commands. Exports do not call `hideExpired`, so they see all fields.
  *
  * If every field has an expiry, the stored record expires at the latest of those times. The store then treats the hash like any other
  * expired key. In this case the key's own expiry (`EXPIRE`) is saved inside the hash, in `HashEnd`.
@@ -40,7 +40,7 @@ const removedPerWrite = 16;
 
 export class Hash extends NamedCollection<BinaryText> {
   readonly kind = 'hash';
-  /** Defined only if the stored record's expiry is the latest field expiry. */
+  /** Defined only if the stored record expires together with the last field to expire. */
   end: HashEnd | undefined;
   #expiries: SortedSet | undefined;
   /** Fields that expire at or before this time are hidden. They are the first `#hidden` elements of `#expiries`. */

@@ -142,8 +142,8 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
 
   /**
    * Returns about `count` elements, in order of their names' hash codes, starting at `hash`. Elements with the same hash code are returned
-   * together. Hash codes never change, so a scan finds every element that exists throughout it, even if the collection is converted to a
-   * tree.
+   * together. Hash codes never change, so a full scan finds every element that exists for the whole duration of the scan. This holds even
+   * if the collection is converted to a tree in the meantime.
    */
   scan(hash: number, count: number): ScanPart<Named<Value>> {
     if (this.#short !== undefined) return scanMap(this.#short, hash, count);
