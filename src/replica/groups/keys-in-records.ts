@@ -49,7 +49,8 @@ interface GroupOfRequest {
   readonly record: Uint8Array;
   readonly doubts: OutsideDoubts;
   /**
-   * Keys that had no value when last read. They are remembered because a change function that resumes after a pause does not reread them.
+   * Keys that had no value when last read. They are remembered because a slow change function may pause, and does not reread its keys when
+   * it resumes.
    */
   readonly absent: Set<Uint8Array>;
 }
@@ -64,7 +65,8 @@ export class RecordsOfRequest {
   /** Whether the request has accessed any record other than `record`. */
   hasOthers = false;
   /**
-   * Whether the request accessed a key group before groups were enabled. A flag is needed because the change function may catch the error.
+   * Whether the request accessed a key group before groups were enabled. Such an access throws, but the change function may catch the
+   * error, so this flag records it too.
    */
   isTooEarly = false;
   readonly #mayHaveOthers: boolean;
@@ -97,7 +99,8 @@ export class RecordsOfRequest {
   }
 
   /**
-   * Returns the state of the key's group, if any. Throws `BAD_REQUEST` if the request is limited to one record and the key is in another.
+   * Returns the state of the key's group, if any. Throws `BAD_REQUEST` if the request is limited to one record and the key is in a
+   * different record.
    */
   groupOf(key: Uint8Array): GroupOfRequest | undefined {
     const group = key === this.key ? this.group : this.groups.groupOf(key);
@@ -200,7 +203,10 @@ export class KeysInRecords {
     return ofRecords;
   }
 
-  /** The B+tree pages of a large collection belong to its record, so moving the collection to another record copies all its pages. */
+  /**
+   * Prepares a change to be stored in `record`. The B+tree pages of a large collection belong to one record, so a collection that moves to
+   * another record has all its pages copied.
+   */
   #atHome({ key, change }: KeyChange, record: Uint8Array): KeyChange {
     if (change.kind !== 'put-trees') return { key, change };
     const [home] = this.#valueOf(record)?.trees ?? [];

@@ -84,7 +84,7 @@ export class NodeGroups extends GroupedKeys {
     return this.#options.node.messages.keyNews.changeTogether(request, (told) => super.changeTogether(told));
   }
 
-  /** Also marks the keys that it reads as recently used. */
+  /** Also marks the keys that are read as recently used. */
   override async readTogether(request: Parameters<NodeApi['readTogether']>[0]): Promise<ReadTogether> {
     const read = await super.readTogether(request);
     if (read.kind !== 'read') return read;
@@ -92,8 +92,8 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /**
-   * Applies a late write, which arrived after its key had joined a group. The write is dropped if the key has since been written or deleted
-   * in the group. Resolves to false if the write must be retried, which never happens for an ungrouped key.
+   * Applies a late write: a write that arrived after its key had joined a group. The write is dropped if the key has since been written or
+   * deleted in the group. Resolves to false if the write must be retried. For an ungrouped key, does nothing and resolves to true.
    */
   replay(write: StoredRecord): Promise<boolean> {
     const group = this.groupOf(write);
@@ -115,8 +115,8 @@ export class NodeGroups extends GroupedKeys {
     const { groups = [], wholeGroups = [] } = level >= levelFor.groups ? config : {};
     const { file, isNew } = this.#options;
     const { groups: wanted = [] } = file;
-    // Only a new cluster waits for the groups in its nodes file. An existing cluster treats their keys as ungrouped until the groups are
-    // enabled.
+    // Only a new cluster waits for the groups in its nodes file. An existing cluster treats the keys of those groups as ungrouped until the
+    // groups are enabled.
     if (groups.length === 0 && wanted.length > 0 && isNew()) this.#keys.follow(wanted, [], true);
     else this.#keys.follow(groups, wholeGroups);
     this.#beganAtMs = this.#options.clock.monotonicNow();

@@ -5,7 +5,7 @@
  * A key may be outside if its group has no entry for it, or if that entry has the `mayBeOutside` flag. The migration has these steps:
  *
  * 1. If the key is neither in the group nor outside, it has no value, and there is nothing to migrate.
- * 2. Otherwise the group stores a marker that the key is being migrated.
+ * 2. Otherwise the group stores a marker to show that the key is being migrated.
  * 3. The outside value is rewritten under a new Paxos ballot, so that no earlier atomic update can still take effect.
  * 4. The value replaces the marker. A slower, concurrent migration of the key then finds the marker gone, and stops.
  * 5. The outside record is deleted.
@@ -81,8 +81,8 @@ export class OutsideKeys {
   }
 
   /**
-   * Migrates a key. Resolves to undefined on success, or to a refusal. If a late write has reached the outside record but not the group,
-   * that record is kept until `replay` applies the write. With `isFinal`, the outside record is always deleted.
+   * Migrates a key. Resolves to undefined on success, or to a refusal. If the outside record holds a late write that has not reached the
+   * group, the outside record is kept until `replay` applies the write. If `isFinal` is true, the outside record is always deleted.
    */
   async takeIn(group: Uint8Array, key: Uint8Array, isFinal = false): Promise<Refusal | undefined> {
     const first = await this.#options.read({ key });
@@ -94,7 +94,7 @@ export class OutsideKeys {
 
   /** Migrates a key that a request accesses. `ends` is true if the request deletes the key or gives it an expiry. */
   takeInForRequest(group: Uint8Array, key: Uint8Array, ends: boolean): Promise<Refusal | undefined> {
-    // From compatibility level 5 on, the outside record is not deleted unconditionally. The request may still fail, and the tombstone would
+    // From compatibility level 5 on, do not force the deletion of the outside record. The request may still fail, and the tombstone would
     // then wrongly supersede a late write.
     return this.takeIn(group, key, ends && !this.#options.records.storesWriteTimes());
   }
@@ -103,7 +103,7 @@ export class OutsideKeys {
    * Applies a late write to the group, if the write wins over the key's entry. Resolves to false if the write must be retried.
    *
    * The caller must first replay the write on the key's outside record, in a Paxos round. If the group has no entry for the key, the
-   * migration later copies the value from that record.
+   * migration later copies the value from the outside record.
    */
   async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
     const key = keyOf(write);
@@ -218,7 +218,7 @@ export class OutsideKeys {
     decide: (tree: GroupTree, dot: Dot) => { readonly change: Change; readonly answer: Answer },
   ): Promise<ChangeOutcome<Answer>> {
     const { treeOf, records } = this.#options;
-    // `isLatest` ensures that later updates of the group get newer versions than the migrated key has.
+    // `isLatest` ensures that later updates of the group get higher version ids than the migrated key's version id.
     return records.changeRecords({
       key: group,
       isLatest: true,

@@ -1,9 +1,9 @@
 /**
- * A cache of recently read B+tree pages. Every read of a tree goes through its inner pages, and without the cache a node that is not a
- * replica of the key would fetch them each time. Pages are immutable, so the cache needs no invalidation.
+ * A cache of recently read B+tree pages. Every read of a tree goes through its inner pages, so without the cache a non-replica node would
+ * fetch those pages on every read. Pages are immutable, so the cache needs no invalidation.
  *
- * The cache key includes the tree, because page names are unique only within one tree. Names are derived from the version id, which all
- * keys of a multi-key transaction share.
+ * The cache key includes the tree, because page names are unique only within one tree. Names are derived from the version id, and all keys
+ * that one transaction writes share that id.
  */
 
 import { PageMap } from '../../core/pages/page-map.ts';
@@ -18,7 +18,7 @@ const innerMax = 4_096;
 const leavesMax = 1_024;
 /** Pages larger than this are not cached. Only pages with large entry names or values are affected. */
 const bytesMax = 2_048;
-/** Cached pages are copied into slabs of this size, since allocating a separate array for each page would cost more than decoding it. */
+/** Cached pages are copied into slabs of this size, since allocating a separate array for a page would cost more than decoding the page. */
 const slabBytes = 64 * 1024;
 
 export class PageCache {

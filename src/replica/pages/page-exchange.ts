@@ -1,6 +1,6 @@
 /**
  * Serves this node's B+tree pages to peers, and fetches missing pages by name. Pages are immutable, so any node that has a page can supply
- * it. A node that has a page also has all its descendants.
+ * it. A node that has a page also has all of that page's descendants.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -19,7 +19,7 @@ import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
 import { pagesOfTree, type PageSources, type TreePages } from './tree-pages.ts';
 
-/** The maximum total size of the pages in one reply. It is reached only with unusually large pages. */
+/** The maximum total size of the pages in one reply. Only unusually large pages reach this limit. */
 const pagesBytesMax = 1024 * 1024;
 
 export interface PageExchangeOptions extends Pick<
@@ -29,7 +29,7 @@ export interface PageExchangeOptions extends Pick<
   readonly pages: PageStore;
   /** Former members. One of them may come back online with pages that no other node has. */
   readonly removed: readonly NodeId[];
-  /** The peers in other regions. A region that replicates a record to this one also has that record's pages. */
+  /** The peers in other regions. A region that replicates a record to this region also has that record's pages. */
   readonly beyond?: Pick<RegionPeers, 'heard' | 'isUp'> | undefined;
 }
 

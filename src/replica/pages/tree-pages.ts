@@ -1,9 +1,9 @@
 /**
  * Loads the pages of one copy-on-write B+tree while a request reads or updates it.
  *
- * Commands run synchronously, on pages that are in memory. If a command needs a page that is not in memory, its result is discarded, and it
- * runs again once `load` has fetched the page. Each `load` also prefetches more pages than the previous one. So a script that reads page
- * after page runs a few times, instead of once for each page.
+ * Commands run synchronously, on pages that are in memory. If a command needs a page that is not in memory, the command's result is
+ * discarded. The command runs again once `load` has fetched the page. Each `load` also prefetches more pages than the previous call did. So
+ * a script that reads many pages in sequence is rerun only a few times, instead of once for each page.
  */
 
 import { PageMap } from '../../core/pages/page-map.ts';
@@ -20,8 +20,8 @@ import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { PageCache } from './page-cache.ts';
 
 /**
- * The size above which a collection is stored as a B+tree. A smaller collection is stored as a single value, which costs no more to write
- * than a few pages.
+ * The size in bytes above which a collection is stored as a B+tree. A smaller collection is stored as a single value, since writing it
+ * whole costs no more than writing a few pages.
  */
 export const treesFromBytes = 8_192;
 
@@ -148,8 +148,8 @@ export class TreePages implements PageSource {
 }
 
 /**
- * Calls `run`, and if it hit missing pages, loads them and calls it again. Returns undefined if a page is unavailable. Returns a `Promise`
- * only if a page must be loaded.
+ * Calls `run`. If `run` needs pages that are missing, loads them and calls `run` again. Returns undefined if a page is unavailable. Returns
+ * a `Promise` only if a page must be loaded.
  */
 export function withPages<Result>(
   pages: LoadedPages | undefined,
@@ -190,7 +190,7 @@ export class PagesBehind implements LoadedPages {
   }
 }
 
-/** Calls `run` once. Returns undefined if it hit a missing page. */
+/** Calls `run` once. Returns undefined if `run` needed a missing page. */
 function runOnce<Result>(pages: LoadedPages, run: () => Result): { readonly result: Result } | undefined {
   try {
     const result = run();

@@ -2,13 +2,13 @@
  * Maintains the invariant of values that are stored as B+trees: a replica that holds a version also holds all pages reachable from its
  * root. Such a tree is called "whole".
  *
- * Pages are stored from the leaves up. A node that has a page therefore has all its descendants, so the search for missing pages stops at
- * any page that is present. A replica that was down reads and fetches only the new pages.
+ * Pages are stored from the leaves up. A node that has a page therefore has all of that page's descendants, so the search for missing pages
+ * stops at any page that is present. After an outage, a replica reads and fetches only the new pages.
  *
  * A pending owner (a node to which the partition is moving) initially accepts versions even if some of their pages are missing. Otherwise,
  * updates of a large value would block until the whole value had been fetched. In the meantime, the previous owners still have the pages.
  * The pending owner fetches all trees in two passes before it declares its copy of the partition complete. Once the second pass has
- * started, it accepts only whole trees.
+ * started, the pending owner accepts only whole trees.
  */
 
 import { PageMap } from '../../core/pages/page-map.ts';
@@ -39,7 +39,7 @@ type GivenPages = Pick<PageMap<StoredRecord>, 'get' | 'has'>;
 export class WholeTrees {
   readonly #exchange: PageSupply;
   readonly #checksum: Checksum;
-  /** Partitions in the second, strict pass: this node is still fetching them, but already accepts only whole trees. */
+  /** Partitions in the second, strict pass: this node is still fetching their pages, but already accepts only whole trees. */
   readonly #strict = new Set<number>();
   /** For each tree, the id of the last whole version that was stored locally. The least recently written tree comes first. */
   readonly #stored = new Map<TreeName, Dot>();
@@ -88,7 +88,7 @@ export class WholeTrees {
    * Stores the missing pages of a version, taking them from `pages` or fetching them from other nodes. Returns false if a page is
    * unavailable.
    *
-   * Versions of one tree are filled sequentially, to avoid fetching their shared pages twice. After a disk loss, several versions may
+   * Versions of one tree are handled one at a time, to avoid fetching their shared pages twice. After a disk loss, several versions may
    * arrive while the first is still being fetched.
    */
   async fill(record: StoredRecord, pages: readonly RunPage[] = []): Promise<boolean> {
@@ -136,8 +136,8 @@ export class WholeTrees {
     signal: AbortSignal,
     arrived: () => Promise<void>,
   ): Promise<boolean> {
-    // The first pass fetches most pages while new versions are still accepted without their pages. This keeps the second, strict pass
-    // short.
+    // During the first pass, new versions are still accepted without their pages. That pass fetches most pages, which keeps the second,
+    // strict pass short.
     if (!this.#strict.has(partition) && !(await this.#fillAll(partition, signal))) return false;
     this.#strict.add(partition);
     await arrived();

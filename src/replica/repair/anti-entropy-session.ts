@@ -1,14 +1,14 @@
 /**
  * One anti-entropy session with one peer. In each shared partition, the session fetches the versions that this node lacks. Only the
- * versions that the peer held at the start of the session are required. If the session can't fetch them all, it reports the partition as
- * unfinished.
+ * versions that the peer held at the start of the session are required. If the session can't fetch all of those versions, it reports the
+ * partition as unfinished.
  *
  * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself. An interrupted
  * session starts over, and skips the subtrees that are already equal. Fetched records are validated and merged like any other records.
  *
- * A node "vouches" for a partition if it is authoritative, meaning that it has lost no acknowledged write there. If this node vouches for a
- * partition, the session ignores versions younger than `settleMs`, since they are most likely still in flight. Otherwise it compares all
- * versions, because the lost writes may be recent.
+ * A node "vouches" for a partition if the node has lost no acknowledged write there, so that its copy is authoritative. If this node
+ * vouches for a partition, the session ignores versions younger than `settleMs`, since they are most likely still in flight. Otherwise the
+ * session compares all versions, because the lost writes may be recent.
  */
 
 import { errorCodeOf, StoreError, type ErrorCode } from '../../core/errors.ts';
@@ -36,7 +36,7 @@ import { dropStrays } from '../floor/floor-adoption.ts';
 /** The time that a write normally needs to reach all replicas, including hints and retries. Younger versions may still be in flight. */
 export const settleMs = 1_000;
 
-/** Error codes that mean that this node can't store anything at present, so the session should stop fetching. */
+/** Errors which show that this node can't store anything at present. The session stops fetching after such an error. */
 const ownTroubles: ReadonlySet<ErrorCode> = new Set([
   'DISK_FULL',
   'DISK_WRITE_FAILED',
@@ -177,7 +177,7 @@ export class AntiEntropySession {
     const { theirs, beganAtMs, isOwnerBehind = false } = comparison;
     const { vouching, wholeTrees, nodeContext } = this.#parts;
     const arrived = (): Promise<void> => nodeContext.replica.treesArrived();
-    // Large values are stored as B+tree pages. A node may vouch for a partition only if it has every page of the partition's values.
+    // Large values are stored as B+tree pages. A node may vouch for a partition only if it has every page of every value in that partition.
     const isWhole =
       vouching.vouchesFor(partition) || (await wholeTrees.fillPartition(partition, this.#signal, arrived));
     if (!isWhole) this.#failed.add(partition);
@@ -246,8 +246,8 @@ export class AntiEntropySession {
         const own = await (sparse
           ? heldUnderTokens(store, tokens, giveWay)
           : heldInRanges(store, before, giveWay));
-        // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that is hidden here
-        // by a later blind write (see `#conflictsWithGroup`).
+        // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that a later blind
+        // write has hidden on this node (see `#conflictsWithGroup`).
         const wantsOlder = scope.upToMs === undefined && !this.#parts.nodeContext.groupKeys.isWhole;
         walk.onVersions({ own: wantsOlder ? [] : own, theirs: versions, rest: from, sparse });
         return;
@@ -288,7 +288,7 @@ export class AntiEntropySession {
     }
   }
 
-  /** Marks a partition as unfinished if the peer listed a record in it but did not return that record. */
+  /** Marks a partition as unfinished if the peer listed one of the partition's records but did not return it. */
   #noteMissing(tokens: readonly Token[], records: readonly StoredRecord[]): void {
     const arrived = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
     for (const token of tokens) {
@@ -346,8 +346,8 @@ export class AntiEntropySession {
   }
 
   /**
-   * Detects a conflict between a key group (a set of keys stored in one record) and a later blind write to the key that has the group's
-   * name. One of the two is the fetched record, and the other is the local version.
+   * Detects a conflict between the fetched record and the local version. They conflict if one is a key group (a set of keys stored in one
+   * record), and the other is a later blind write to a key with the same name.
    *
    * A replica that missed the creation of the group may hold such a write. If this node kept the write and then vouched for the partition,
    * a Paxos quorum could miss the group and lose all its keys.

@@ -30,7 +30,7 @@ export interface HeldValue {
   /** True if too few replicas can read the value. Accessing the other fields then throws `RECORD_CORRUPT`. */
   readonly isUnreadable?: true;
   /**
-   * Returns true if this is the value that a client saw under the given dot (version id). The value's current dot may be later, because a
+   * Returns true if this is the value that a client saw with the given dot (version id). The value's current dot may be later, because a
    * Paxos round may rewrite the same value under a higher ballot.
    */
   readonly isVersion: (dot: Dot) => boolean;
@@ -75,8 +75,8 @@ export type Change =
       readonly isExpiryOnly?: boolean;
     }
   /**
-   * Deletes the key. For this and the other kinds, `written` is the original write time of an imported value or delete. If `written` is
-   * set, the change has no effect on a key that has been written since that time.
+   * Deletes the key. In every kind of change, `written` is set for an imported value or delete, and holds its original write time. The
+   * change then has no effect on a key that has been written since that time.
    */
   | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
 
@@ -149,8 +149,8 @@ export interface KeyChange {
 /**
  * A snapshot of the values of several keys.
  *
- * Attach its methods with `Object.assign`. With `held.keysAfter = () => …`, V8 allocates the closure in the old generation, where it keeps
- * the whole request alive until a full garbage collection.
+ * Attach its methods with `Object.assign`. With `held.keysAfter = () => …`, V8 allocates the closure in the old generation, and the closure
+ * then keeps the whole request alive until a full garbage collection.
  */
 export interface HeldKeys {
   /** The value of a key; undefined if it has none. */
@@ -162,9 +162,9 @@ export interface HeldKeys {
 /** The values of several keys, as a change function sees them. */
 export interface KeysToChange extends HeldKeys {
   /**
-   * Returns a string that identifies the stored versions of all these keys, or undefined if a value is not stored yet or can't be read. A
-   * slow change function may resume its work as long as the string is unchanged. If the method is absent, the change function must finish
-   * in one call.
+   * Returns a string that identifies the stored versions of all these keys. Returns undefined if any value is not stored yet or can't be
+   * read. A slow change function may resume its work as long as the string is unchanged. If the method is absent, the change function must
+   * finish in one call.
    */
   readonly versionOf?: (() => string | undefined) | undefined;
   /** Returns when a key was last written, even if it has no value now. Works only for whole records, not for keys inside a key group. */

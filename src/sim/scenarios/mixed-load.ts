@@ -1,10 +1,10 @@
 /**
  * The mixed workload for a simulated cluster. It runs blind writes (some at `w=1`), deletes, expiries, appends, conditional writes that
- * fail, transactions, Lua scripts and reads, all on the same keys. About half of the keys are in a cache, which evicts unused keys and
- * renews (rewrites) recently read keys.
+ * fail, transactions, Lua scripts and reads, all on the same keys. About half of the keys are in a cache, which evicts unused keys. The
+ * cache renews (rewrites) recently read keys to protect them from eviction.
  *
- * The `mixed-writes` scenario has this as its main workload. Every other scenario runs it alongside its own clients, on separate keys, if
- * the plan's `mixedKeys` is above 0. The checker (`only-later-writes-win.ts`) uses only the replies that clients received.
+ * This is the main workload of the `mixed-writes` scenario. If the plan's `mixedKeys` is above 0, other scenarios run it as an additional
+ * workload, on separate keys. The checker (`only-later-writes-win.ts`) uses only the replies that clients received.
  */
 
 import type { NodeConfig } from '../../core/config.ts';
@@ -27,7 +27,7 @@ const levelWithinMicros = 60 * second;
 const cachePrefix = 'mixed-cache:';
 /**
  * The cache size, and the number and size of the filler values that force evictions. With these settings, an unread key is evicted after
- * about half the workload's duration. A read renews a key whose age exceeds a quarter of that duration.
+ * about half the workload's duration. A read renews a key if the key is older than a quarter of that duration.
  */
 const cacheBytes = 4_000;
 const fillers = 24;

@@ -1,8 +1,8 @@
 /**
  * Scenario: the mixed workload (`mixed-load.ts`) on many keys, while other clients contend for locks. Some of the keys are in key groups
  * (sets of keys stored in one record). The seed's fault plan crashes nodes, wipes disks, and disturbs clocks and the network. A network
- * partition isolates up to half of the nodes for several seconds. In half of the runs, a new key group is defined during the partition, so
- * that older hints must be replayed into the new group.
+ * partition isolates up to half of the nodes for several seconds. In half of the runs, a new key group is defined during that network
+ * partition, so that older hints must be replayed into the new group.
  *
  * At the end, all faults are healed and every key is read. The checkers verify that no write was overwritten by an earlier write, and that
  * no lock had two holders at the same time.

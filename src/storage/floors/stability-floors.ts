@@ -1,14 +1,14 @@
 /**
- * The tombstone floor of each partition, and the check of incoming records against it.
+ * Stores the tombstone floor of each partition, and checks incoming records against that floor.
  *
  * The tombstone floor of a partition is its GC watermark: all replicas were in sync up to that timestamp, so older tombstones are purged.
- * Purged versions are called "forgotten". A node "vouches" for a partition if it has lost no acknowledged write there, so that its "not
- * found" is authoritative.
+ * Purged versions are called "forgotten". A node "vouches" for a partition if the node has lost no acknowledged write there. Its "not
+ * found" replies are then authoritative.
  *
- * A floor never decreases, because an old disk of another node could bring back purged versions at any time. An empty region that begins to
- * follow another region starts without floors. All floors are in one small file, which is replaced as a whole. If the file is corrupt, the
- * store starts without floors, and cannot tell which versions were purged. It is then not authoritative until it has been compared with
- * other replicas, which have the same floors.
+ * A floor never decreases, because another node could restart from an old disk at any time and bring back purged versions. The exception is
+ * an empty region that starts to replicate from another region: its floors are reset. All floors are in one small file, which is replaced
+ * as a whole. If the file is corrupt, the store starts without floors, and cannot tell which versions were purged. The store is then not
+ * authoritative until it has been compared with other replicas, which still have the floors.
  *
  *   floors   0  u32  magic "MDSF"
  *            4  u16  format, 1
@@ -46,9 +46,9 @@ const headerBytes = 12;
 
 export class StabilityFloors {
   readonly #floors: Float64Array;
-  /** One flag per partition: 1 if the node does not vouch for it. */
+  /** One flag per partition: 1 if the node does not vouch for that partition. */
   readonly #doubted: Uint8Array;
-  /** The cached result of `extremes`, which every heartbeat reads; undefined after a floor has changed. */
+  /** The result of `extremes`, cached because every heartbeat reads it. Undefined after a floor has changed. */
   #extremes: FloorExtremes | undefined;
 
   constructor(options: { readonly partitions: number }) {
@@ -114,9 +114,10 @@ export class StabilityFloors {
   /**
    * Decides whether to store a record that would change the store. Records above the floor are always stored. At or below the floor:
    *
-   * - A purgeable tombstone or expired value for an absent key returns `forgotten`, since the key reads as absent either way.
+   * - If the key is absent and the record is purgeable (a tombstone or an expired value), returns `forgotten`. The key reads as absent
+   *   either way.
    * - A record that is not purgeable is stored if the node doesn't vouch for the partition, or if it comes from a former replica.
-   * - Any other record throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
+   * - For any other record, throws `STALE_VERSION`, because the replicas are already in sync up to the floor.
    */
   admit(record: StoredRecord, isHeld: boolean, path: MergePath): 'stored' | 'forgotten' {
     const partition = partitionOf(record.token, this.#floors.length);

@@ -13,7 +13,9 @@ import type { EntryRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { batchHeaderBytes, entryHeaderBytes, writeBatchHeader, writeEntryHead } from './segment-format.ts';
 
-/** A pool that reuses the buffers of settled batches, because allocating and zeroing a buffer costs more than filling it. */
+/**
+ * A pool that reuses the buffers of settled batches, because allocating and zeroing a new buffer costs more than copying entries into it.
+ */
 export class BatchBuffers {
   readonly #free: Uint8Array[] = [];
 
@@ -45,7 +47,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   readonly entries: Entry[] = [];
   /** Entry metadata that is packed into a typed array instead of objects (write/staging.ts); undefined if there is none. */
   rows: Rows | undefined = undefined;
-  /** Callbacks of callers that wait for the batch but have no entry in it. */
+  /** Callbacks to run when the batch settles. They belong to callers that have no entry in the batch. */
   readonly #settled: ((error: Error | undefined) => void)[] = [];
   readonly #checksum: Checksum;
   #buffer: Uint8Array;
@@ -205,8 +207,8 @@ export interface RunOverflow<Entry, Rows> {
 }
 
 /**
- * Copies selected entries of a run (consecutive encoded entries) into a batch, or into several batches if they exceed the size of a log
- * segment. Adjacent entries are copied together.
+ * Copies selected entries of a run (consecutive encoded entries) into a batch. If the entries exceed the size of a log segment, they are
+ * split over several batches. Adjacent entries are copied together.
  *
  * An entry's offset is known before the entry is copied, because nothing else is appended to the batch in the meantime.
  */

@@ -4,8 +4,8 @@
  * Entries become visible in batch order, once their batch is as durable as configured. An idle log commits at the end of the event-loop
  * tick, so all writes of a tick share an fsync.
  *
- * On a slow disk, a batch waits briefly for more writes, as with PostgreSQL's `commit_delay` and `commit_siblings`. It waits only if an
- * fsync takes several times as long as the wait, and if the recent writes came in several arrivals. An arrival is a group of entries that a
+ * On a slow disk, a batch waits briefly for more writes, as with PostgreSQL's `commit_delay` and `commit_siblings`. The batch waits only if
+ * an fsync takes several times as long as the wait, and the recent writes came in several arrivals. An arrival is a group of entries that a
  * client or peer sent together. So one or two clients never cause a wait, however many writes they pipeline.
  *
  * A large value gets a batch of its own. While that batch is queued, a few batches of later, small entries may overtake it. This is safe
@@ -35,8 +35,8 @@ export interface GroupCommitOptions<Entry, Rows> {
   /** Whether each batch is fsynced. Without fsyncs, waiting for more writes gains nothing. */
   readonly syncsEach: boolean;
   /**
-   * The maximum segment size. A batch of several entries never exceeds it, because on a full disk compaction has only one segment's worth
-   * of space for the live entries that it copies.
+   * The maximum segment size. A batch of several entries never exceeds this size. The reason is that on a full disk, compaction has only
+   * one segment's worth of space into which to copy live entries.
    */
   readonly segmentBytesMax: number;
   /** Writes a batch, or rejects with a `StoreError`. */
@@ -94,8 +94,8 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends the entries that `choose` selects from `run` (consecutive encoded entries). They go to the end of the queue, so that they
-   * overtake no other entry. Throws `OVERLOADED` like `append`.
+   * Appends the entries that `choose` selects from `run` (consecutive encoded entries). The entries go to the end of the queue, so that
+   * they overtake no other entry. Throws `OVERLOADED` like `append`.
    *
    * Returns false, and does nothing, if the last queued batch is large and small entries should overtake it. However, a run with B+tree
    * pages is always appended, so that no record is stored without its pages.
@@ -205,8 +205,8 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * This method and the methods it calls avoid `async`. A batch often holds only a few writes, so the promises would cost more than the
-   * writes.
+   * Processes the next item in the queue. This method and the methods it calls avoid `async`: a batch often holds only a few writes, so the
+   * promises would cost more than the writes.
    */
   #run(): void {
     const next = this.#queue.shift();

@@ -1,10 +1,11 @@
 /**
- * The reserve, `log/reserve`, is a file of zeros. It holds back disk space for deletes, and for the compaction that reclaims the deleted
- * data. Clients can therefore recover from a full disk just by deleting keys. ZFS reserves its "slop space" for the same reason.
+ * The reserve, `log/reserve`, is a file of zeros. It sets disk space aside for writing deletes to the log, and for the compaction that then
+ * reclaims the space. Clients can therefore recover from a full disk just by deleting keys. ZFS reserves its "slop space" for the same
+ * reason.
  *
  * Space is released by truncating the file. The file grows again as soon as the disk has free space. Until then, the store accepts only
- * writes that free space (`write/freeing-changes.ts`). One segment's worth of the reserve is set aside for compaction, and deletes don't
- * use that part.
+ * those writes that lead to space being freed (`write/freeing-changes.ts`). One segment's worth of the reserve is set aside for compaction,
+ * and deletes don't use that part.
  */
 
 import type { Disk, DiskFile } from '../../ports/disk.ts';
@@ -14,14 +15,14 @@ import { logDirectory } from './segment-name.ts';
 const fileName = 'reserve';
 const path = `${logDirectory}/${fileName}`;
 /**
- * The space reserved for deletes, as a fraction of a segment. It starts at `atFirst` for an empty log, and grows with the log up to `most`.
- * A very large log reserves the fraction `deletesOfLog` of its own size instead.
+ * The space reserved for deletes, as a fraction of a segment. The fraction is `atFirst` for an empty log, and grows with the log until it
+ * reaches `most`. For a very large log, the space is instead the fraction `deletesOfLog` of the log's size.
  */
 const deletesOfSegment = { atFirst: 1 / 64, most: 1 / 8 };
 const deletesOfLog = 1 / 64;
 /**
- * The fraction of an undersized reserve that is set aside for compaction. The fraction is large because many deletes free no space on this
- * node.
+ * If the reserve is undersized, this fraction of it is set aside for compaction. Deletes get only a small share, because many deletes free
+ * no space on this node.
  */
 const keptShare = 7 / 8;
 

@@ -1,15 +1,15 @@
 /**
  * Writes batches to the end of the log, one at a time, and handles disk failures:
  *
- * - Full disk: the partial write is truncated and the batch is refused. The next batch is attempted as usual. A batch that frees space may
- *   use the reserve, which is disk space held back for this purpose (log-reserve.ts).
+ * - Full disk: the partial write is truncated and the batch is refused. The next batch is attempted as usual. If a batch will eventually
+ *   free disk space, it may use the reserve, which is space set aside for this purpose (log-reserve.ts).
  * - Any other failed write: the segment is sealed after its last good batch, and the next batch starts a new segment. Recovery tolerates
  *   any bytes after the last good batch.
  * - Failed fsync: all further writes are refused. Nothing is retried, because the page cache may differ from the disk (Rebello et al. 2020,
  *   "Can applications recover from fsync failures?"). The node must restart and recover from the disk.
  *
- * After a full disk or a failed write, the state stays `full` or `read-only` until `tryDisk` finds enough free space. A small batch that
- * succeeds in the meantime does not reset the state, so the state does not flap.
+ * After a full disk or a failed write, the state stays `full` or `read-only` until `tryDisk` finds enough free space. To avoid flapping,
+ * the state is not reset when a small batch succeeds in the meantime.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -161,8 +161,8 @@ export class LogWriter {
   }
 
   /**
-   * Probes whether the disk accepts writes again. The probe runs only some time after the last failure, or immediately if `hasFreed` is
-   * set. The disk must have space for the whole reserve, plus a test file of at least twice the size of the refused batch.
+   * Probes whether the disk accepts writes again. Does nothing if the last failure was recent, unless `hasFreed` reports that space has
+   * just been freed. The disk must have space for the whole reserve, plus a test file of at least twice the size of the refused batch.
    */
   async tryDisk(hasFreed: boolean): Promise<void> {
     if (this.#state !== 'full' && this.#state !== 'read-only') return;
@@ -211,8 +211,8 @@ export class LogWriter {
   }
 
   /**
-   * Enters the `full` state, and returns the error for a refused write. While the reserve is in use, only writes that free space are
-   * accepted.
+   * Enters the `full` state, and returns the error for a refused write. While the reserve is in use, a write is refused unless it will free
+   * disk space.
    */
   refuseForRoom(): StoreError {
     const message = 'the disk is full: only deletes are accepted until there is free space again';
@@ -286,7 +286,7 @@ export class LogWriter {
     try {
       await segment.file.truncate(segment.end);
     } catch (error) {
-      // The failure is harmless. Recovery ignores stale batches, because each batch header carries a random id of its segment (the batch
+      // The failure is harmless. Recovery ignores stale batches, because each batch header carries its segment's random id (the batch
       // mark).
       const fields = { file: segment.path, offset: segment.end, error: errorMessageOf(error) };
       this.#options.observer.log(

@@ -2,11 +2,11 @@
  * An open log segment file with its counters, and the table that assigns each segment an ordinal. An ordinal is a small number by which the
  * index refers to a segment.
  *
- * A "drop" is a log entry that removes a record from this store only, for example after a hint is delivered. A "sequence" is a log sequence
- * number: the count of entries appended before a given point.
+ * A "drop" is a log entry that removes a record locally, without being replicated. For example, a hint is dropped after delivery. A
+ * "sequence" is a log sequence number: the count of entries appended before a given point.
  *
- * Reads use explicit file offsets, so one open file serves all readers. When compaction replaces a segment, the segment is retired: it
- * stays readable until its last reader is done, and is then closed.
+ * Reads use explicit file offsets, so one open file serves all readers. When compaction replaces a segment, the segment is retired: the
+ * file stays readable until its last reader is done, and is then closed.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -46,16 +46,16 @@ export class Segment implements SegmentName {
   syncedEnd: number;
   /** The total size of the live entries, which are the entries that the index points to. */
   liveBytes = 0;
-  /** The total size of the drops. A drop must be kept while an older segment may hold the entry that it removed. */
+  /** The total size of the drops. A drop must be kept as long as an older segment may still hold the dropped entry. */
   dropBytes = 0;
   /**
-   * The total size of purged tombstones, purged expired values, and drops of records that this node held as a replica. Recovery needs these
-   * entries as long as an older segment may hold the versions that they superseded.
+   * The total size of purged tombstones, purged expired values, and drops of this node's own replica records. Recovery needs these entries
+   * as long as an older segment may still hold an earlier version of their keys.
    */
   collectedBytes = 0;
   /**
-   * No log entry before this sequence supersedes an entry in this segment. The same holds for the files that this segment replaced, as long
-   * as a crash could bring them back. The value is 0 unless the segment was written by compaction.
+   * No log entry before this sequence supersedes an entry in this segment. This is also true of entries in the files that this segment
+   * replaced, for as long as a crash could bring those files back. The value is 0 unless the segment was written by compaction.
    */
   cleanSequence = 0;
   /** The initial value of `liveBytes` if compaction wrote this segment with live entries only; -1 for all other segments. */
@@ -72,7 +72,10 @@ export class Segment implements SegmentName {
   tailBase = 0;
   /** Whether part of the segment is unreadable. If so, compaction copies only the live entries. */
   damaged = false;
-  /** The value of `liveBytes` when compaction last failed to read even the live entries. Compaction retries once `liveBytes` is lower. */
+  /**
+   * The value of `liveBytes` when compaction last failed to read even the live entries. Compaction retries when `liveBytes` falls below
+   * this value.
+   */
   unreadableLiveBytes = Infinity;
   #readers = 0;
   #retired = false;
@@ -90,7 +93,7 @@ export class Segment implements SegmentName {
     this.path = segmentPath(parts);
   }
 
-  /** Adds an entry to the segment's counters, even if the index does not point to it. */
+  /** Adds an entry to the segment's counters, even if the entry is not live. */
   note(kind: number, space: { readonly isOwn: boolean; readonly isTree: boolean }, length: number): void {
     if (kind === dropKind) {
       if (space.isOwn) this.collectedBytes += length;

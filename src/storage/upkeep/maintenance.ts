@@ -2,13 +2,13 @@
  * Schedules the store's background work: checkpoints, compaction and backups. These tasks run one at a time, so that a checkpoint never
  * sees a partial compaction, and a backup can hard-link every file.
  *
- * The reserve is a file that holds back disk space for deletes and compaction. A "sequence" is a log sequence number: the count of entries
+ * The reserve is a file that sets disk space aside for deletes and compaction. A "sequence" is a log sequence number: the count of entries
  * appended before a given point. A "run" is a range of adjacent segments that are compacted together.
  *
  * Several compactions may share one checkpoint (checkpoint-schedule.ts). Until that checkpoint is written, a crash may undo any of them. So
  * a compaction plan must be valid whether or not the earlier compactions are undone.
  *
- * On a full disk, compaction frees segments one run at a time. It borrows space from the reserve, which is restored after each run.
+ * On a full disk, compaction frees segments one run at a time. It borrows space from the reserve, and restores the reserve after each run.
  *
  * If a background task fails, the failure is logged and the task is retried later.
  */
@@ -88,7 +88,7 @@ export class Maintenance {
   /** When `#bytesSinceCheckpoint` reaches this value, a maintenance pass checks whether a checkpoint is due. */
   #dueAfterBytes: number;
   #bytesSinceReserve = 0;
-  /** The earliest monotonic time at which a failed compaction of a full disk may be retried. */
+  /** The earliest monotonic time at which compaction may be retried after it has failed on a full disk. */
   #nextRoomMs = 0;
   /** The number of dead bytes that remained after the last maintenance pass. */
   #deadBytesLeft = 0;
@@ -172,8 +172,8 @@ export class Maintenance {
   }
 
   /**
-   * Calls `seal` to seal the last segment, then rewrites every segment that has dead entries. Going from oldest to newest also removes the
-   * entries that were needed only to supersede versions in older segments.
+   * Calls `seal` to seal the last segment, then rewrites every segment that has dead entries. Segments are rewritten from oldest to newest.
+   * This order also removes the entries that were needed only to supersede versions in older segments.
    */
   compactNow(seal: () => Promise<void>): Promise<void> {
     return this.#enqueue(() => this.#options.spares.without(() => this.#compactAll(seal)));
@@ -207,8 +207,8 @@ export class Maintenance {
     if (last !== undefined && !last.sealed && last.liveBytes < last.end / 2) await seal();
     for (;;) {
       const candidates = this.#candidates();
-      // A run whose output fits into the reserve is sure to succeed. If there is none, try a run whose output fits into one disk block,
-      // since that much space may still be free.
+      // Compacting a run is sure to succeed if its output fits into the reserve. If there is no such run, try a run whose output fits into
+      // one disk block, since that much space may still be free.
       const plan =
         planForRoom(candidates, Math.min(segmentBytesMax, reserve.bytes)) ??
         planForRoom(candidates, storageLimits.diskPageBytes);
@@ -235,7 +235,7 @@ export class Maintenance {
     }
   }
 
-  /** Finds the next run to compact after the segment `doneId`. The run has dead entries, and its output fits into one segment. */
+  /** Finds the next run to compact after the segment with id `doneId`. The run has dead entries, and its output fits into one segment. */
   #nextToClean(doneId: number): CompactionRun | undefined {
     const { index, segmentBytesMax, position } = this.#options;
     const segments = index.segments.inOrder();
@@ -320,7 +320,8 @@ export class Maintenance {
   async #deleteReplaced(): Promise<void> {
     if (this.#replaced.length === 0) return;
     await this.#checkpoint().catch((error: unknown) => {
-      // On a full disk, the replaced files may have been deleted although the checkpoint failed. That only slows the next start.
+      // On a full disk, the replaced files may have been deleted although the checkpoint failed. Ignore the error then, since the missing
+      // checkpoint only slows the next start.
       if (errorCodeOf(error) !== 'DISK_FULL' || this.#replaced.length > 0) throw error;
     });
   }
@@ -360,7 +361,9 @@ export class Maintenance {
     return true;
   }
 
-  /** Runs `work`. While it fails because the disk is full, removes expendable files and retries. Gives up when no such files are left. */
+  /**
+   * Runs `work`. Each time it fails because the disk is full, removes expendable files and retries. Gives up when no such files are left.
+   */
   async #withRoom<Result>(use: { readonly frees: boolean }, work: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
@@ -438,7 +441,8 @@ export class Maintenance {
       signal: this.#stop.signal,
     };
     const result = await this.#withRoom({ frees: true }, () => compact(options)).catch((error: unknown) => {
-      // Only log the corruption. The next compaction copies just the live entries of the corrupt segment, or skips that segment.
+      // Log the corruption instead of throwing. The next compaction copies just the live entries of the corrupt segment, or skips that
+      // segment.
       const code = errorCodeOf(error);
       if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED') return this.#report('compaction', error);
       throw error;

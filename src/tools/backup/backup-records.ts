@@ -1,6 +1,6 @@
 /**
- * Reads the records of a backup. For each key, it returns the newest version among all nodes' records and hints, so every acknowledged
- * write is covered. Siblings (concurrent versions) are merged.
+ * Reads the records of a backup. For each key, the result is the newest version among the records and hints of all nodes, so no
+ * acknowledged write is missed. Siblings (concurrent versions) are merged.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -109,8 +109,8 @@ export class BackupRecords implements AsyncDisposable {
   }
 
   /**
-   * Reads the first page of a token range from every store, and merges the results. The merged page covers only the tokens that all of the
-   * stores' pages cover.
+   * Reads the first batch of records in a token range from every store, and merges the batches. Each store's batch may end at a different
+   * token, so the result stops at the lowest of those tokens.
    */
   async #page(range: TokenRange): Promise<{
     readonly records: readonly StoredRecord[];
@@ -139,7 +139,7 @@ export class BackupRecords implements AsyncDisposable {
     return { records: [...newest.values()], writes, next };
   }
 
-  /** Yields a large collection in parts; undefined for any other value. The collection's pages may be spread over several nodes. */
+  /** Yields a large collection in parts; undefined for any other value. The collection's B+tree pages may be spread over several nodes. */
   partsOf({ pages, version }: KeyContent): AsyncGenerator<CollectionPart> | undefined {
     return pages && partsIn(pages, version.contentType);
   }
@@ -151,10 +151,7 @@ export class BackupRecords implements AsyncDisposable {
     return pages !== undefined && holdsGroup(record) ? keysOfGroup(record, pages) : [{ key, version, pages }];
   }
 
-  /**
-   * `outside` is a key's own record from before the key joined `group`. Returns whether the key has since been written or deleted in the
-   * group.
-   */
+  /** Whether a key was written or deleted after it joined `group`. `outside` is the key's own record, from before it joined. */
   async isSupersededIn(group: Uint8Array, outside: StoredRecord): Promise<boolean> {
     const held = await Promise.all(this.#stores.map(async (store) => await store.get(group, tokenOf(group))));
     const newest = held
@@ -201,7 +198,7 @@ function orLateWrite(
     : write;
 }
 
-/** Yields the parts of a large collection. Throws `RECORD_CORRUPT` if one of its pages is missing from all stores. */
+/** Yields the parts of a large collection. Throws `RECORD_CORRUPT` if one of its B+tree pages is missing from all stores. */
 async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<CollectionPart> {
   for (let start = 0; ;) {
     const read = await withPages(pages, () => {
@@ -218,7 +215,7 @@ async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<C
 }
 
 /**
- * Reads a page of hints. The store may return only some of the hints in the range, so the next page starts after the last hint returned.
+ * Reads a batch of hints. The store may return only some of the hints in the range, so the next batch starts after the last hint returned.
  */
 async function hintPage(
   store: Store,

@@ -69,7 +69,8 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
     if (tombstone && overwrites) return;
     const version = overwrites ? undefined : formatDot(dot);
     try {
-      // The tombstone of a key that keeps siblings is written as a value, because it contains the causal context.
+      // If a key keeps siblings (concurrent versions), its tombstone is written as a value, because the tombstone contains the causal
+      // context.
       const isDelete = tombstone && contentType !== siblingsType;
       // When a key migrates into a key group (keys stored in one record), its former record becomes a tombstone. Restoring that tombstone
       // would delete the migrated key.
