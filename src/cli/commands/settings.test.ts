@@ -25,7 +25,7 @@ test('cache sizes are parsed as prefix=size, where the prefix may be empty, or a
   assert.deepEqual(read('cache:= 2 GB page:=1GB'), { 'cache:': '2 GB', 'page:': '1GB' });
   assert.deepEqual(read('{"cache:*": 5}'), { 'cache:*': 5 });
   assert.deepEqual(read(''), {});
-  assert.throws(() => read('cache:'), /cache: has no size: write cache:=2GB/);
+  assert.throws(() => read('cache:'), /"cache:" has no size. Use prefix=size/);
 });
 
 test('a cache that looks like a pattern, a quotation or two caches gets a warning', () => {

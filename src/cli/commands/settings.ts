@@ -98,7 +98,8 @@ export function literalWarnings(prefixes: readonly string[]): readonly string[] 
 function parseSizes(text: string): Readonly<Record<string, unknown>> {
   return parsePairs(
     text,
-    (entry) => `${entry} has no size: write cache:=2GB, or '{"cache:":"2 GB"}' as in nodes.json.`,
+    (entry) =>
+      `"${entry}" has no size. Use prefix=size, as in cache:=2GB, or JSON as in nodes.json: '{"cache:":"2 GB"}'.`,
   );
 }
 

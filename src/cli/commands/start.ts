@@ -46,7 +46,7 @@ export const startCommand = withExamples(
       'with --join: their share of the data relative to the other nodes',
       parseWeight,
     )
-    .addOption(waitOption('how long to wait for them', defaultStartWaitMs))
+    .addOption(waitOption('how long to wait for the nodes', defaultStartWaitMs))
     .action(start),
   [
     ['start n2', 'n2 comes back and gets the writes that it missed'],

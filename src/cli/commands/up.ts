@@ -30,7 +30,7 @@ export const upCommand = withExamples(
     .description(
       'start every node of the cluster in the background and wait until they are ready and see each other',
     )
-    .addOption(waitOption('how long to wait for them', defaultStartWaitMs))
+    .addOption(waitOption('how long to wait for the nodes', defaultStartWaitMs))
     .action(up),
   [
     ['up', 'the nodes of ./nodes.json, data in ./data'],

@@ -63,7 +63,7 @@ test('every origin of a copy has its own description', () => {
     [{ ...copy, arrived: { ...arrived, path: 'inspection' } }, /inspection at n1, /],
     [{ ...copy, arrived: null }, /unknown: it arrived before the last restart, or too long ago/],
     [{ ...copy, deleted: true, newest: false }, /tombstone, older/],
-    [{ ...copy, expires_at_ms: 1_700_000_001_000 }, /value until 2023-11-14T22:13:21.000Z, newest/],
+    [{ ...copy, expires_at_ms: 1_700_000_001_000 }, /value, expires 2023-11-14T22:13:21.000Z, newest/],
     [
       { ...copy, expires_at_ms: 1_700_000_001_000, expired: true },
       / expired at 2023-11-14T22:13:21.000Z, newest/,
@@ -93,7 +93,7 @@ test('an owner without the newest version shows how it will get it', () => {
   const older = why({ level: false, nodes: [holder, behind] });
   assert.equal(verdictOf(older), 'n2 has an older version; read repair or anti-entropy will update it.');
   const lacks = why({ level: false, nodes: [holder, { ...behind, copy: null, witness: false }] });
-  assert.match(whyText(lacks), /n2 +owner +nothing \(does not vouch\)/);
+  assert.match(whyText(lacks), /n2 +owner +nothing \(may have lost writes\)/);
   assert.match(verdictOf(lacks), /^n2 has no copy; /);
   const corrupt = why({
     level: false,

@@ -62,8 +62,8 @@ function isOfInterest(node: Node): boolean {
 
 function rowOf(node: Node): readonly string[] {
   const { id, role, copy } = node;
-  // A node that may have lost writes is not authoritative ("does not vouch"). If it has no copy, the key may still exist.
-  const remark = node.witness === false ? ' (does not vouch)' : '';
+  // A node that may have lost writes is not authoritative. If it has no copy, the key may still exist.
+  const remark = node.witness === false ? ' (may have lost writes)' : '';
   if (node.state !== 'answered') return [id, role, node.state, '-', '-', '-', '-'];
   if (node.failure !== null) return [id, role, node.failure, '-', '-', '-', '-'];
   if (copy === null) return [id, role, `nothing${remark}`, '-', '-', '-', '-'];
@@ -84,7 +84,7 @@ function describe(copy: Copy): string {
   if (copy.siblings !== undefined && copy.siblings.length > 1) return `${copy.siblings.length} siblings`;
   if (copy.expires_at_ms === undefined) return 'value';
   const at = new Date(copy.expires_at_ms).toISOString();
-  return copy.expired === true ? `expired at ${at}` : `value until ${at}`;
+  return copy.expired === true ? `expired at ${at}` : `value, expires ${at}`;
 }
 
 function dotOf(copy: Copy): string {

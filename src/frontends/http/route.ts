@@ -51,8 +51,8 @@ export interface Route {
   /** The maximum body size in bytes; undefined for the default, which is meant for bodies that carry no stored values. */
   readonly bodyBytesMax: number | undefined;
   /**
-   * Whether the body contains Redis commands. Such a body may contain more JSON values than other bodies. Numbers that would lose precision
-   * are passed to the handler as strings.
+   * Whether the body contains Redis commands. Such a body has a higher limit on its number of JSON values. Numbers that would lose
+   * precision are passed to the handler as strings.
    *
    * The handler validates the commands itself, because a schema would allocate an error for every invalid argument. The schema in `body` is
    * then only documentation.

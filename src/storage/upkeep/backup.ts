@@ -38,7 +38,7 @@ export interface BackupOptions {
 export async function copyStore(options: BackupOptions): Promise<void> {
   const { disk, path, segments, checkpointNumber, checksum, beforeEnd } = options;
   await checkTarget(disk, path);
-  // Capture the tombstone GC watermarks first. A watermark captured later might be past records that the backup lacks.
+  // Capture the tombstone GC watermarks first. Later values might exceed the timestamps of records that the backup lacks.
   const floors = options.floors.extremes.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
   const cuts = options.cuts.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);

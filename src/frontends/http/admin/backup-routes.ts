@@ -1,8 +1,9 @@
 /**
  * Routes that copy this node's store, for `mini-dynamo backup`.
  *
- *   POST   /debug/backup                         starts a copy; `GET` reports its progress and files.
- *                                                With `?moment=common` it waits for the other nodes (consistent-cut.ts)
+ *   POST   /debug/backup                         starts a copy. With `?moment=common`, all nodes' copies end at a consistent cut
+ *                                                (consistent-cut.ts)
+ *   GET    /debug/backup                         reports the copy's progress and files
  *   GET    /debug/backup/file?copy=&path=&from=  reads a chunk of one file; empty at end of file
  *   DELETE /debug/backup?copy=                   removes the copy
  *   POST   /debug/backup/done                    records the time of a finished cluster backup, for `/metrics`

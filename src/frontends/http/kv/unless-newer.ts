@@ -1,6 +1,6 @@
 /**
- * Writes with `X-Unless-Newer-Than`, which restore a version from a backup or export unless the key has a newer version. A delete counts as
- * a version.
+ * Handles `X-Unless-Newer-Than`: a write that restores a version from a backup or export, unless the key has a newer version. A delete
+ * counts as a version.
  *
  * The key is read first. Then the value is written with a timestamp a few seconds in the past, so that it loses to any write that arrives
  * after the read. The new version id also encodes the value's original timestamp (core/record/former-dot.ts). So if two imports write the
