@@ -16,7 +16,7 @@ test('docs/reference/redis-commands.md lists every command of the command table'
     const names = all.map(({ name }) => `\`${name.toUpperCase()}\``);
     return `| ${group.replace('-', ' ')} | ${names.join(' ')} |\n`;
   });
-  const expected = `| about | commands |\n|---|---|\n${rows.join('')}`;
+  const expected = `| category | commands |\n|---|---|\n${rows.join('')}`;
   if (process.argv.includes('--update')) {
     writeFileSync(
       file,
@@ -38,9 +38,9 @@ test('the pages about Redis name the limits that hold', () => {
     `${clientLimits.clientPipelineMax} requests in flight per connection`,
     `up to ${clientLimits.clientOutputBytesMax / 1024 ** 2} MiB`,
     `may take ${clientLimits.operationCpuMsMax / 1_000} s of CPU time`,
-    `There the limit is ${clientLimits.unpausedMsMax / 1_000} s`,
+    `after ${clientLimits.unpausedMsMax / 1_000} s without yielding`,
     `for ${clientLimits.clientReadStallMs / 1_000} seconds`,
-    `past ${grouped(clientLimits.redisKeysListedMax)} keys`,
+    `over ${grouped(clientLimits.redisKeysListedMax)} keys match`,
     `A script has ${clientLimits.scriptMemoryBytesMax / 1024 ** 2} MiB`,
     `last ${grouped(clientLimits.scriptsCachedMax)} scripts, up to ${clientLimits.scriptCacheBytesMax / 1024 ** 2} MiB`,
     `${grouped(clientLimits.scriptsCachedMax)} scripts of at most ${clientLimits.storedScriptBytesMax / 1024} KiB`,

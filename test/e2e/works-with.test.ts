@@ -158,7 +158,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['rate-limit-redis'],
-    does: 'Rate limiter: 40 concurrent requests across two servers get the counts 1 to 40.',
+    does: 'Rate limiter: 40 concurrent requests across two servers are each counted once.',
     run: async (nodes) => {
       const stores = ioredis(nodes).map(
         (client) =>
@@ -262,7 +262,7 @@ const jobs: readonly Job[] = [
   },
   {
     packages: ['redis-semaphore'],
-    does: 'Mutex and semaphore: at most one and three holders, respectively.',
+    does: 'Mutex and semaphore: the limit on concurrent holders is never exceeded.',
     run: async (nodes) => {
       const clients = ioredis(nodes);
       const bounds = { acquireTimeout: boundMs, lockTimeout: boundMs };
