@@ -1,34 +1,37 @@
 /**
- * The two reasons to skip a test. Each function returns the text for `skip`:
+ * Helpers for skipping a test because a dependency is missing or the platform is unsupported. Each returns the value for `skip`:
  *
  *   test('…', { skip: withoutProgram('promtool') }, …);
  *   if (disk.folder === undefined) return context.skip(unsupported(disk.problem));
  *
- * In continuous integration `scripts/checks.mjs` fails on a skip that does not come from `unsupported`.
+ * In continuous integration `scripts/checks.mjs` fails if a test is skipped for any reason other than `unsupported`.
  */
 
 import { findProgram, isInContinuousIntegration, unsupportedMark } from '../../scripts/test-environment.mjs';
 
-/** Something that can be installed is absent. Throws in continuous integration, where a green run must mean that the test ran. */
+/**
+ * Returns the skip reason for a dependency that is not installed. Throws in continuous integration, where a green run must mean that the
+ * test ran.
+ */
 export function missing(what: string): string {
   if (isInContinuousIntegration()) throw new Error(`${what} is missing, and CI skips no test for that`);
   return `${what} is missing`;
 }
 
-/** The platform or the sandbox forbids what the test needs, and no installation can change that. */
+/** Returns the skip reason for a platform or sandbox restriction that cannot be fixed by installing something. */
 export function unsupported(reason: string): string {
   return `${unsupportedMark} ${reason}`;
 }
 
-/** False if all these programs are on the `PATH`; otherwise as `missing`. */
+/** Returns false if all the named programs are on the `PATH`, otherwise the result of `missing`. */
 export function withoutProgram(...names: readonly string[]): string | false {
   const absent = names.find((name) => findProgram(name) === undefined);
   return absent !== undefined && missing(absent);
 }
 
-/** False on Linux; otherwise as `unsupported`. */
+/** The `skip` value for a test that needs Linux. */
 export const withoutLinux: string | false = process.platform !== 'linux' && unsupported('it needs Linux');
 
-/** False where there is a POSIX shell; otherwise as `unsupported`. */
+/** The `skip` value for a test that needs a POSIX shell. */
 export const withoutPosix: string | false =
   process.platform === 'win32' && unsupported('it needs a POSIX shell');

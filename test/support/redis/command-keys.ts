@@ -1,8 +1,8 @@
 /**
- * For the tests of commands that work on one key: keys in memory, and replies as JavaScript values.
+ * A test harness for single-key Redis commands. It stores keys in memory and returns replies as JavaScript values.
  *
- * Every command runs on a value decoded from the bytes that the last command left. It runs twice, as it may
- * in production, and both runs must decide the same.
+ * Each command runs on a value decoded from the bytes that the previous command stored. It runs twice, because it may be retried in
+ * production, and both runs must produce the same change and reply.
  */
 
 import assert from 'node:assert/strict';
@@ -21,18 +21,18 @@ import { heldOf, type Change, type HeldValue } from '../../../src/replica/reques
 import { StoredPages } from '../pages/stored-pages.ts';
 import { exactTime } from '../../../src/core/time-bounds.ts';
 
-/** Publishes to nobody. */
+/** An outbox that discards published messages. */
 export const noOutbox = new Outbox({
   mayUseChannel: () => true,
   node: { messages: { publish: () => Promise.resolve(0), reachHere: () => 0 } },
 });
 
-/** The arguments of a request and its reply. Errors begin with `-`, and maps are arrays of pairs. */
+/** A request, written as for `redis-cli`, and its expected reply. Errors begin with `-`, and maps are arrays of pairs. */
 export type Exchange = readonly [request: string, reply: unknown];
 
 type Held = Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'>;
 
-/** Trees of a few elements have several levels. */
+/** Page size limits small enough that a B+tree with only a few elements has several levels. */
 const shortPages = { pageBytesMax: 96, inlineBytesMax: 12 };
 
 const someDot = { wallMs: 1, counter: 0, actor: 'n1' };
@@ -49,7 +49,7 @@ export class CommandKeys {
   readonly #pages = new StoredPages(shortPages);
   readonly #treesFromBytes: number;
 
-  /** Collections of more than `treesFromBytes` are trees, which are written and read back after each command. */
+  /** Collections larger than `treesFromBytes` are stored as B+trees, which are written and read back after each command. */
   constructor(commands: readonly Command[], treesFromBytes = Infinity) {
     this.#treesFromBytes = treesFromBytes;
     this.#commands = new Map(commands.map((command) => [command.name, command]));
@@ -62,7 +62,7 @@ export class CommandKeys {
     }
   }
 
-  /** The bytes of the reply, as latin1. */
+  /** Runs a command and returns its raw reply as a latin1 string. */
   run(words: readonly Buffer[]): string {
     const name = optionOf(words[0]);
     if (name === 'del')
@@ -89,7 +89,7 @@ export class CommandKeys {
     return reply;
   }
 
-  /** The stored bytes of a key. */
+  /** Returns the key's stored value and metadata. */
   held(key: string): Held | undefined {
     return this.#held.get(key);
   }
@@ -135,9 +135,7 @@ export function wordsOf(request: string): readonly Buffer[] {
   return words;
 }
 
-/**
- * A raw reply as a value. Integers beyond 2^53 and RESP3's doubles are text with their type: `:123`, `,1.5`.
- */
+/** Parses a raw RESP reply. Integers beyond 2^53 and RESP3 doubles are returned as strings with their type prefix: `:123`, `,1.5`. */
 export function valueOfReply(raw: string): unknown {
   const lineEnd = raw.indexOf('\r\n');
   const line = raw.slice(1, lineEnd);
@@ -173,7 +171,7 @@ export function valueOfReply(raw: string): unknown {
   }
 }
 
-/** The end of the reply that starts at an offset; negative when it is incomplete. */
+/** Returns the end offset of the reply that begins at `start`, or -1 if the reply is incomplete. */
 export function replyEnd(text: string, start: number): number {
   const lineEnd = text.indexOf('\r\n', start);
   if (lineEnd < 0) return -1;

@@ -1,6 +1,6 @@
 import type { TestContext } from 'node:test';
 
-/** Makes each reading of this process's CPU time 900 ms higher than the last. Returns the function that undoes this. */
+/** Mocks the process's CPU time so that it advances by 900 ms on each read. Returns a function that removes the mock. */
 export function hurryProcessorTime(context: TestContext): () => void {
   let usedMs = 0;
   const usage = (): NodeJS.CpuUsage => ({ user: (usedMs += 900) * 1_000, system: 0 });

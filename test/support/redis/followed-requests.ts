@@ -1,6 +1,8 @@
 /**
- * Follows requests through the frontends, and prints how many files each one enters and how often it goes from one to another, as
- * JSON. With the name of a request it prints the functions on its path. Run it with `--expose-internals`: it uses Node's built-in parser.
+ * Traces sample Redis requests through the frontend code. For each request, prints as JSON the number of source files entered and the
+ * number of transitions between files. Given a command name as an argument, it prints the functions that the request calls instead.
+ *
+ * Run it with `--expose-internals`, because it uses Node's built-in parser.
  */
 
 import { readFileSync } from 'node:fs';
@@ -30,11 +32,11 @@ const { parse } = inside('internal/deps/acorn/acorn/dist/acorn') as Parser;
 const { ancestor } = inside('internal/deps/acorn/acorn-walk/dist/walk') as Walker;
 
 const frontends = new URL('../../../src/frontends/', import.meta.url).href;
-/** The functions that were entered, each after the name of its file; undefined while no request is traced. */
+/** The calls traced so far, each as `file:function`; undefined while no request is being traced. */
 let way: string[] | undefined;
 Object.assign(globalThis, { enter: (name: string) => void way?.push(name) });
 
-/** The module with a call at the start of each function. */
+/** Instruments a module's source by inserting a call to `enter` at the start of each function. */
 function noting(file: string, source: string): string {
   const added: [at: number, text: string][] = [];
   ancestor(parse(source, { ecmaVersion: 'latest', sourceType: 'module' }), {
@@ -76,10 +78,10 @@ for (const words of requests) {
   const ask = async (): Promise<void> => {
     client.send(multibulk(...words));
     await client.reply();
-    // The connection looks for further requests after its reply.
+    // Extend the trace to the connection's check for further requests, which happens after the reply.
     await sleep(5);
   };
-  // Work that happens only in the first runs is not part of the path.
+  // Warm up, so that one-time initialisation is excluded from the trace.
   await ask();
   await ask();
   way = [];

@@ -1,6 +1,6 @@
 /**
- * A Redis primary that replicas can follow: the commands of a `RedisHarness`, plus `PSYNC`. Writes go through `change`, which also sends
- * them to the replicas.
+ * A fake Redis primary for replication tests. It supports the commands of a `RedisHarness`, plus `PSYNC`. Write through `change`, which
+ * also propagates the command to the replicas.
  */
 
 import assert from 'node:assert/strict';
@@ -27,19 +27,19 @@ export class FollowedServer {
   readonly #listener: Server;
   readonly #harness: RedisHarness;
   readonly #replicas = new Set<Socket>();
-  /** The replication stream since the start. */
+  /** All bytes written to the replication stream so far. */
   #history: Buffer = Buffer.alloc(0);
   #id = randomId();
   #run = randomId();
   #saved: Saved = { records: new Map(), id: '', offset: -2 };
-  /** The replication state that it started with. */
+  /** The saved state loaded at the last restart. `INFO` reports it as `master_replid2` and `second_repl_offset`. */
   #former = this.#saved;
   readonly #sockets = new Set<Socket>();
-  /** Its snapshots begin with a value that only later versions know. */
+  /** Whether to imitate a future Redis version, whose RDB snapshots begin with a value of an unknown type. */
   isLater = false;
-  /** The number of full resynchronizations. */
+  /** The number of full resynchronisations. */
   snapshots = 0;
-  /** May answer a command of a client in its place, or let it wait. */
+  /** A hook that intercepts client commands. It can return a raw reply to override the server's, or a promise to delay the command. */
   answer: ((words: readonly string[]) => string | undefined | Promise<undefined>) | undefined;
 
   private constructor(listener: Server, harness: RedisHarness) {
@@ -58,18 +58,18 @@ export class FollowedServer {
     return server;
   }
 
-  /** Runs a command of database 0. */
+  /** Runs a command on database 0 without replicating it. */
   async run(...words: readonly string[]): Promise<void> {
     await this.#harness.ask(...words);
   }
 
-  /** Runs a command of database 0, and sends it to the replicas. */
+  /** Runs a command on database 0, and sends it to the replicas. */
   async change(...words: readonly string[]): Promise<void> {
     await this.run(...words);
     this.tell(...words);
   }
 
-  /** Sends a command to the replicas. */
+  /** Sends a command to the replicas without running it. */
   tell(...words: readonly string[]): void {
     const bytes = multibulk(...words);
     this.#history = Buffer.concat([this.#history, bytes]);
@@ -88,12 +88,12 @@ export class FollowedServer {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Makes a partial resynchronization impossible. */
+  /** Changes the replication id, which makes a partial resynchronisation impossible. */
   forget(): void {
     this.#id = randomId();
   }
 
-  /** Saves all keys to its disk, and the replication offset if it has replicas. */
+  /** Simulates saving to disk: records all keys and the replication offset. The replication id is saved only if replicas are connected. */
   save(): void {
     this.#saved = {
       records: new Map(this.#harness.node.records),
@@ -102,7 +102,7 @@ export class FollowedServer {
     };
   }
 
-  /** Restarts with the keys on its disk. */
+  /** Simulates a restart: restores the keys from the last `save` and closes all connections. */
   restart(): void {
     const { records } = this.#harness.node;
     records.clear();
@@ -197,7 +197,7 @@ export class FollowedServer {
   }
 }
 
-/** The bytes of a reply. */
+/** Reads one complete reply and returns its raw bytes. */
 function wholeReplyIn(reader: DumpReader): Buffer {
   const start = reader.at;
   replyIn(reader);

@@ -1,11 +1,11 @@
-/** Redis clients of a simulated cluster with groups. */
+/** A simulated cluster with key groups, and a way to connect Redis clients to it. */
 
 import { playOnStage, type Stage } from '../replica/stage-harness-contract.ts';
 import { SimulatedRedis, type SimulatedRedisClient } from './simulated-redis.ts';
 
 export interface GroupedRedis {
   readonly stage: Stage;
-  /** A new client of a node. */
+  /** Connects a new client to the node with this number, starting from 1. */
   readonly connect: (node: number) => SimulatedRedisClient;
 }
 

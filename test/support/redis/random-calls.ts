@@ -1,14 +1,17 @@
-/** Random calls of Redis commands, made from their syntax lines. Some have an argument too many, too few, or a wrong one. */
+/** Generates random Redis command calls from each command's syntax string. Some calls have an extra, missing or invalid argument. */
 
 import type { Command } from '../../../src/frontends/redis/command.ts';
 
-/** Words for the arguments of a syntax line, by a pattern of their names. The first pattern that matches counts. */
+/**
+ * Candidate values for command arguments. Each entry pairs a pattern, tested against `<command> <argument name>`, with space-separated
+ * values. The first matching entry is used.
+ */
 export type Vocabulary = readonly (readonly [name: RegExp, words: string])[];
 
 export interface CallOptions {
   readonly random: () => number;
   readonly vocabulary: Vocabulary;
-  /** A key for a command, mostly of its type. */
+  /** Picks a key for the command, usually a key of the data type that the command expects. */
   readonly keyFor: (command: Command) => string;
 }
 
@@ -26,7 +29,7 @@ export function randomCall(command: Command, options: CallOptions): string[] {
   const words = names.map((name, at) => {
     if (!/[a-z]/.test(name)) return name;
     if (/^(?:(?!num)\w*key\d?|source|destination|src|dst)$/.test(name)) return keyFor(command);
-    // A count of keys, fields or ids matches the arguments that follow it.
+    // `numkeys`, `numfields` and `numids` must equal the number of keys, fields or ids that follow.
     const counted = /^num(key|field|id)s$/.exec(name)?.[1];
     if (counted !== undefined) return String(names.slice(at).filter((other) => other === counted).length);
     const [, choices] = vocabulary.find(([pattern]) => pattern.test(`${command.name} ${name}`)) ?? [];
@@ -48,7 +51,7 @@ export function randomCall(command: Command, options: CallOptions): string[] {
   return [command.name, ...words];
 }
 
-/** Reads up to a closing bracket, and chooses one of the alternatives. */
+/** Expands syntax tokens up to the next closing bracket, choosing at random among alternatives and optional parts. */
 function expand(tokens: Iterator<string>, random: () => number): string[] {
   const choices: string[][] = [[]];
   for (let next = tokens.next(); next.done !== true && !/^[\]>]$/.test(next.value); next = tokens.next()) {

@@ -1,4 +1,4 @@
-/** Redis clients of a simulated cluster: their commands run as they do behind a connection, without sockets. */
+/** Redis clients for a simulated cluster. Commands run in a server session, as they do for a real connection, but no sockets are used. */
 
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
 import type { Reply } from '../../../src/frontends/redis/reply.ts';
@@ -20,7 +20,7 @@ export class SimulatedRedis {
     this.#redis = new SimRedis(world);
   }
 
-  /** Connects to a node; undefined if it does not serve. */
+  /** Connects to a node. Returns undefined if the node is not serving. */
   connect(machine: SimNode): SimulatedRedisClient | undefined {
     const { api, scope } = machine;
     if (api === undefined || scope === undefined || !scope.isAlive) return undefined;
@@ -39,7 +39,7 @@ export class SimulatedRedisClient {
     this.#scope = scope;
   }
 
-  /** Sends a command, and resolves to the reply as a value, or to `lost`. */
+  /** Sends a command. Resolves to the parsed reply, or to `lost` if the node has exited. */
   ask(request: string): Promise<unknown> {
     const words = wordsOf(request);
     if (!this.#scope.isAlive) return Promise.resolve(lost);
@@ -71,7 +71,7 @@ export class SimulatedRedisClient {
   }
 }
 
-/** The messages that a client gets from now on, as values. */
+/** Returns an array that collects the parsed push messages sent to the client from now on. */
 export function pushedTo({ session }: SimulatedRedisClient): unknown[][] {
   const pushed: unknown[][] = [];
   session.push = (reply) => {

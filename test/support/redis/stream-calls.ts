@@ -1,4 +1,4 @@
-/** Random calls of the commands on streams, right ones and wrong ones. */
+/** Generates random calls of Redis stream commands, both valid and invalid. */
 
 import type { Command } from '../../../src/frontends/redis/command.ts';
 import { claimCommands } from '../../../src/frontends/redis/streams/claim-commands.ts';
@@ -13,7 +13,10 @@ export const commandsOnStreams: readonly Command[] = [
   ...claimCommands,
 ];
 
-/** Capital letters stand for arguments: added id, id, end of a range, group, consumer, fields, count, idle time, and options. */
+/**
+ * Request templates. Each capital letter is a placeholder for a random choice from `words`: A is a new entry's id, I an id, E a range
+ * bound, G a group, N a consumer, F fields and values, C a count, and T an idle time. The other letters are options and subcommands.
+ */
 const requests = `
 xadd k A F
 xadd k A F
@@ -94,7 +97,7 @@ const words: Readonly<Record<string, string>> = {
 const forms = requests.trim().split('\n');
 const choices = new Map(Object.entries(words).map(([letter, list]) => [letter, list.split(' ')]));
 
-/** Calls on the stream `k`, the first of which makes it. `random` gives numbers in [0, 1). */
+/** Generates `count` calls on the stream `k`, preceded by a call that creates the stream. `random` must return numbers in [0, 1). */
 export function randomStreamCalls(random: () => number, count: number): readonly (readonly string[])[] {
   const one = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
   const calls = Array.from({ length: count }, () =>
@@ -105,9 +108,9 @@ export function randomStreamCalls(random: () => number, count: number): readonly
   return [['xgroup', 'create', 'k', 'g', '0', 'mkstream'], ...calls];
 }
 
-/** A reply without times and the numbers of pages. */
+/** Normalises a raw reply for comparison by masking timestamps, idle times and radix tree statistics. */
 export function comparable(raw: string): string {
-  // Redis 7.2 has added a time to each consumer.
+  // Redis 7.2 added the consumer fields `inactive` and `active-time`. Remove them.
   return raw
     .replace(/\$\d+\r\n(?:inactive|active-time)\r\n:-?\d+\r\n/g, '')
     .replace(/[*%]\d+(\r\n\$4\r\nname\r\n\$\d+\r\n\w*\r\n\$\d+\r\n(?:pending|seen-time)\r\n)/g, 'consumer$1')

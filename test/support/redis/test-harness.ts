@@ -1,6 +1,6 @@
 /**
- * For the tests of the Redis frontend: a listener on the loopback that passes its sockets on like the
- * port-sharing code, and a client that sends exact bytes and reads replies one by one.
+ * A test harness for the Redis frontend. A loopback listener hands its sockets to the frontend, as the server's port-sharing code does. A
+ * raw client sends exact bytes and reads replies one at a time.
  *
  * Not for production use. Every socket is closed when the test ends.
  */
@@ -25,9 +25,9 @@ export interface RedisHarness {
   readonly node: MemoryNode;
   readonly port: number;
   readonly frontend: RedisFrontend;
-  /** Counters of the observer, by name. */
+  /** The counters that the frontend has reported, by name. */
   readonly counts: ReadonlyMap<string, number>;
-  /** The server's ends of all connections, oldest first. */
+  /** The server-side socket of each connection, oldest first. */
   readonly sockets: readonly Socket[];
   connect(): Promise<RawRedisClient>;
   /** Sends one request on a new connection and returns the raw reply. */
@@ -59,7 +59,7 @@ export async function startRedisHarness(
     random: new SimRandom(1),
     wallNow: () => node.wallMs,
   });
-  // The frontend reads and watches its settings, and tests count what clients do.
+  // The frontend reads and watches its settings at startup. Clear those reads and watchers, so that tests count only client activity.
   await nextTurn();
   node.watchers.clear();
   node.gets.length = 0;
@@ -93,7 +93,7 @@ export async function startRedisHarness(
   return { node, port, frontend, counts, sockets, connect: connectClient, ask };
 }
 
-/** The bytes of a request, in the form that client libraries use. */
+/** Encodes a request as a RESP array of bulk strings, as client libraries do. */
 export function multibulk(...words: readonly (string | Uint8Array)[]): Buffer {
   const parts = words.flatMap((word) => {
     const bytes = Buffer.from(word);
@@ -102,7 +102,7 @@ export function multibulk(...words: readonly (string | Uint8Array)[]): Buffer {
   return Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]);
 }
 
-/** A TCP client that sends any bytes. */
+/** A TCP client that sends arbitrary bytes. */
 export class RawRedisClient {
   readonly socket: Socket;
   readonly connected: Promise<unknown>;
@@ -118,7 +118,7 @@ export class RawRedisClient {
       this.#received += text;
       this.#wake();
     });
-    // A refused client that still sends gets a reset; the tests check the bytes that came before.
+    // A rejected client that keeps sending gets a connection reset. Ignore the error: tests check the bytes received before the reset.
     this.socket.on('error', () => {});
     for (const event of ['close', 'end']) {
       this.socket.on(event, () => {
@@ -136,7 +136,7 @@ export class RawRedisClient {
     this.socket.destroy();
   }
 
-  /** Reads the next raw reply as latin1. Fails when the connection closes before its end. */
+  /** Reads the next raw reply as latin1. Rejects if the connection closes before the reply is complete. */
   async reply(): Promise<string> {
     for (;;) {
       const end = replyEnd(this.#received, 0);
@@ -156,7 +156,7 @@ export class RawRedisClient {
     return replies;
   }
 
-  /** Resolves when the server has closed its side, to the bytes that no `reply` has read. */
+  /** Waits until the server closes its side of the connection. Resolves to the bytes that `reply` has not consumed. */
   async ended(): Promise<string> {
     while (!this.#closed) await this.#more();
     return this.#received;
@@ -167,20 +167,22 @@ export class RawRedisClient {
   }
 }
 
-/** The answer to a command that is written as for `redis-cli`. */
+/** Sends a command, written as for `redis-cli`, and returns the parsed reply. */
 export async function ask(client: RawRedisClient, request: string): Promise<unknown> {
   client.send(multibulk(...wordsOf(request)));
   return valueOfReply(await client.reply());
 }
 
-/** The next answer to a client that waits. */
+/** Reads and parses the next reply, for example to a blocked command. */
 export async function next(client: RawRedisClient | undefined): Promise<unknown> {
   return valueOfReply((await client?.reply()) ?? '');
 }
 
 /**
- * Disconnects the newest client before it gets the result of the second update of `act`. Resolves after the third update, which undoes the
- * second.
+ * Disconnects a blocked client just before it is served. `client` must be the most recently connected client.
+ *
+ * `act` triggers three updates: its own write, the update that takes data for the blocked client, and the update that puts the data back.
+ * The client disconnects after the second update, and the promise resolves after the third.
  */
 export async function leaveUnserved(
   { node, sockets }: RedisHarness,

@@ -1,4 +1,4 @@
-/** Takes an earlier release (`release-list.ts`) from the history of the repository, as a program or as nodes for the simulator. */
+/** Extracts an earlier release (see `release-list.ts`) from the git history, either as a runnable program or as nodes for the simulator. */
 
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
@@ -17,7 +17,7 @@ import type { Release } from './release-list.ts';
 const repository = path.join(import.meta.dirname, '../../..');
 const run = promisify(execFile);
 
-/** The modules that export the parts of an `OtherRelease`, and `latestLevel`. */
+/** The modules that export `latestLevel` and the members of `OtherRelease`. */
 const entryPoints = [
   'core/ring/cluster-level.ts',
   'replica/caches/serve-caches.ts',
@@ -26,43 +26,43 @@ const entryPoints = [
   'storage/log-store.ts',
 ];
 
-/** Members that the simulator uses on objects of a release, and that have been renamed since. */
+/** Class members that the simulator uses and that have been renamed since an earlier release. */
 const renamedMembers = [
   { file: 'storage/log-store.ts', type: 'LogStore', former: 'claims', present: 'storedPromises' },
   { file: 'replica/node.ts', type: 'DynamoNode', former: 'takesSteps', present: 'supportsTransactions' },
   { file: 'core/record/record.ts', type: 'StoredRecord', former: 'isOpen', present: 'isIntent' },
 ];
 
-/** A release bundles these when it is built, so they are development dependencies that its sources import. */
+/** Packages that a release imports at run time but lists as development dependencies, because its build bundles them. */
 const bundledPackages = ['wasmoon-lua5.1', 'zod'];
 
 type Manifest = Readonly<Record<'dependencies' | 'devDependencies', Readonly<Record<string, string>>>>;
 
-/** False if the history has the release; otherwise as `missing`. */
+/** The `skip` value for a test that needs this release: false if the git history contains it, otherwise the result of `missing`. */
 export function withoutRelease({ commit }: Release): string | false {
   const { status } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: repository });
   return status !== 0 && missing(`commit ${commit} (git fetch --unshallow)`);
 }
 
-/** Puts the program into a temporary folder, which the caller removes. Node runs `main` as `mini-dynamo`. */
+/** Extracts the release into a temporary folder, which the caller must remove. `main` is the release's `mini-dynamo` entry script. */
 export async function formerProgram({
   commit,
 }: Release): Promise<{ readonly main: string; readonly folder: string }> {
   const folder = await extracted(commit, ['bin', 'console', 'package.json', 'src']);
   await symlink(await packagesOf(commit), path.join(folder, 'node_modules'), 'junction');
-  // Loading the modules takes half of the startup time.
+  // Bundle the sources, because loading separate modules takes half of the startup time.
   const main = path.join(folder, 'src/cli/main.ts');
   await bundle({ entryPoints: [main], outfile: main, allowOverwrite: true, packages: 'external' });
   return { main, folder };
 }
 
-/** Puts the sources into a temporary folder, which the caller removes, and loads its nodes for the simulator. */
+/** Extracts the release into a temporary folder, which the caller must remove, and loads its node implementation for the simulator. */
 export async function formerNodes({
   commit,
   level,
 }: Release): Promise<{ readonly nodes: OtherRelease; readonly folder: string }> {
   const folder = await extracted(commit, ['package.json', 'src']);
-  // The simulated disks throw errors of the current release.
+  // Make the release use the current error classes, because the simulated disks throw those classes.
   const errors = 'src/core/errors.ts';
   const present = JSON.stringify(pathToFileURL(path.join(repository, errors)).href);
   await writeFile(path.join(folder, errors), `export * from ${present};\n`);
@@ -85,14 +85,16 @@ async function addPresentNames(folder: string): Promise<void> {
   }
 }
 
-/** Node runs no TypeScript below `node_modules`, so sources can't be kept there. */
+/**
+ * Extracts `paths` into a new temporary folder. Sources cannot be cached in `node_modules`, because Node refuses to run TypeScript there.
+ */
 async function extracted(commit: string, paths: readonly string[]): Promise<string> {
   const folder = await mkdtemp(path.join(tmpdir(), 'mini-dynamo-former-'));
   await extract(commit, paths, folder);
   return folder;
 }
 
-/** The packages that the program needs. */
+/** Installs the release's dependencies, unless they are cached, and returns the path of their `node_modules` folder. */
 async function packagesOf(commit: string): Promise<string> {
   const folder = await installedOnce(`release-packages/${commit}`, async (made) => {
     await extract(commit, ['package.json', 'package-lock.json', '.npmrc'], made);

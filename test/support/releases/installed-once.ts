@@ -1,4 +1,4 @@
-/** Packages that tests need from the registry: installed once, and found again by later runs. */
+/** Installs the npm packages that tests need, and caches them for later runs. */
 
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -16,7 +16,7 @@ export async function npm(cwd: string, ...words: readonly string[]): Promise<str
   return stdout.trim();
 }
 
-/** The folder of this name, which `install` fills at the first call. */
+/** Returns the path of the cache folder `name`. If the folder does not exist yet, calls `install` to populate it. */
 export async function installedOnce(
   name: string,
   install: (folder: string) => Promise<void>,
@@ -30,7 +30,7 @@ export async function installedOnce(
     await rename(made, folder);
   } catch (error) {
     await rm(made, { recursive: true, force: true });
-    // Another test may have been quicker.
+    // Ignore the error if a concurrent test has already created the folder.
     if (!existsSync(folder)) throw error;
   }
   return folder;

@@ -1,4 +1,4 @@
-/** Plays seeds of the simulator as upgrades from an earlier release. */
+/** Runs simulator seeds in which the cluster is upgraded from an earlier release. */
 
 import assert from 'node:assert/strict';
 
@@ -8,13 +8,15 @@ import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import { judgeSeed, planOfSeed } from '../../../src/sim/plans/seed-verdict.ts';
 import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
 
-/** The compatibility level rises while clients work, or after most runs have ended their faults. */
+/** The two times at which an upgrade may finish: while clients are active, or after most runs have stopped injecting faults. */
 const upgradeTimesMicros = [10_000_000, 40_000_000];
 const extraSeedsMax = 20;
 
 /**
- * The plan of a seed for a scenario, with an upgrade. Earlier releases do not keep the guarantee for mixed writes, so only
- * `mixed-writes` has them: it sends them once the level has risen.
+ * Returns the seed's plan for a scenario, with a rolling upgrade added.
+ *
+ * Earlier releases do not provide the guarantee for mixed writes (blind writes and atomic updates on the same key). So the plan enables
+ * them only for the `mixed-writes` scenario.
  */
 export function upgradePlan(seed: number, scenario: string): SwarmPlan {
   const upgradedAtMicros = upgradeTimesMicros[seed % upgradeTimesMicros.length];
@@ -22,15 +24,18 @@ export function upgradePlan(seed: number, scenario: string): SwarmPlan {
   return { ...plan, upgradedAtMicros, mixedKeys: scenario === 'mixed-writes' ? plan.mixedKeys : 0 };
 }
 
-/** The code paths that nodes of the earlier release must take in `group-transfers`: transactions, and the fast path if they have it. */
+/**
+ * Returns the counters for the code paths that nodes on the earlier release must cover in `group-transfers`: transactions, and the
+ * consensus fast path if the release supports it.
+ */
 export function consensusPaths({ level }: OtherRelease): readonly string[] {
   const counters = ['steps.done', ...(level >= levelFor.fastPath ? ['agreement.quick'] : [])];
   return counters.map((counter) => `earlier-release ${counter}`);
 }
 
 /**
- * Plays `seeds` seeds, and further ones until the earlier release has run and all `paths` were taken. Fails at the first seed that
- * breaks a guarantee.
+ * Runs at least `seeds` seeds, and continues until a node has run the earlier release and all code paths in `paths` are covered. Fails at
+ * the first seed that violates a guarantee.
  */
 export async function playMixedSeeds(
   otherRelease: OtherRelease,

@@ -1,4 +1,4 @@
-/** Other versions of Node, from the packages that hold the pinned runtime. */
+/** Downloads other versions of Node from the npm packages that also provide this project's pinned runtime. */
 
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
@@ -8,13 +8,13 @@ import { promisify } from 'node:util';
 import { runtimePackages } from '../../../bin/runtime.mjs';
 import { installedOnce, npm } from './installed-once.ts';
 
-/** The executable of a version; undefined if there are no packages for this machine. Rejects if npm can't get it. */
+/** Returns the path of the `node` executable for `version`, or undefined if this platform has no package. Rejects if the download fails. */
 export async function nodeOfVersion(version: string): Promise<string | undefined> {
   const name = runtimePackages[`${process.platform}-${process.arch}`];
   if (name === undefined) return undefined;
   const folder = await installedOnce(`node-${version}`, async (made) => {
     const archive = await npm(made, 'pack', '--silent', '--prefer-offline', `${name}@${version}`);
-    // The rest of the package has hundreds of files that nobody needs here.
+    // Extract only these paths, to skip hundreds of unneeded files.
     const wanted = ['package/package.json', 'package/bin'];
     await promisify(execFile)('tar', ['-xzf', archive, ...wanted], { cwd: made });
   });

@@ -1,24 +1,24 @@
 /**
- * The releases that mixed clusters are tested against, on real nodes and in the simulator. `release-list.test.ts` fails when a new
- * compatibility level is opened and the last release of the level before it is not here.
+ * The earlier releases used in mixed-version cluster tests, both on real nodes and in the simulator. When you add a compatibility level
+ * (protocol and format version), list the last release of the previous level here, or `release-list.test.ts` fails.
  */
 
 import { supportedEarlierLevels } from '../../../src/sim/other-release.ts';
 
 export interface Release {
   readonly commit: string;
-  /** The latest compatibility level that it speaks. */
+  /** The highest compatibility level that the release supports. */
   readonly level: number;
 }
 
-/** The last release of each level, oldest first. Releases of level 1 have their own handshake, so one of them stays. */
+/** The last release of each listed level, oldest first. Level 1 stays in the list because its releases use a different handshake. */
 export const releases: readonly Release[] = [
   { commit: 'faf497c', level: 1 },
   { commit: 'db3acec4', level: 3 },
   { commit: '4a021705', level: 4 },
 ];
 
-/** Those that are guaranteed to serve beside the current program. */
+/** The releases that are guaranteed to work in the same cluster as the current release. */
 export const supportedReleases: readonly Release[] = releases.filter(({ level }) =>
   supportedEarlierLevels.includes(level),
 );

@@ -1,4 +1,4 @@
-/** Helpers for stories with membership changes, and for inspecting the nodes' data afterwards. */
+/** Helpers for tests that change the cluster's membership and then inspect the nodes' data. */
 
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';
@@ -24,7 +24,7 @@ export async function join(stage: Stage, number: number, through = 1): Promise<v
   const record = await stage.node(through).members.join([member]);
   stage.cluster.start(stage.cluster.addJoined(member, record));
   await until(stage, () => stage.cluster.nodes.at(-1)?.isServing === true);
-  // Lets all nodes learn of the change.
+  // Wait for all nodes to learn of the change.
   await stage.world.sleep(second);
 }
 
@@ -32,14 +32,14 @@ export async function until(stage: Stage, condition: () => boolean, seconds = 60
   assert.ok(await stage.cluster.waitUntil(condition, seconds * second), 'it comes to pass');
 }
 
-/** Applies the current plan, and waits until the owners have changed. */
+/** Applies the pending membership plan, and waits until partition ownership has changed. */
 export async function apply(stage: Stage, through = 1, acceptLoss = false): Promise<void> {
   const { members } = stage.node(through);
   await members.apply({ version: members.plan().version, acceptLoss });
   await until(stage, () => members.record.next === undefined);
 }
 
-/** How many records each serving node has. */
+/** Returns the number of records on each serving node. */
 export function heldBy({ cluster }: Stage): Record<string, number> {
   return Object.fromEntries(
     cluster.nodes.flatMap(({ id: node, store }) => (store ? [[node, store.status().keys]] : [])),
@@ -53,7 +53,7 @@ export async function writeAll(stage: Stage, through: number): Promise<void> {
   }
 }
 
-/** Plays a story on a cluster that holds all keys. */
+/** Runs the test body `story` on a cluster to which all test keys have been written. */
 export function playWritten(options: StageOptions, story: (stage: Stage) => Promise<void>): Promise<void> {
   return playOnStage(options, async (stage) => {
     await writeAll(stage, 1);
@@ -61,7 +61,7 @@ export function playWritten(options: StageOptions, story: (stage: Stage) => Prom
   });
 }
 
-/** Plays a story after n4 has joined. It owns nothing yet. */
+/** Like `playWritten`, but n4 joins the cluster before `story` runs. It owns no partitions yet. */
 export function playJoined(options: StageOptions, story: (stage: Stage) => Promise<void>): Promise<void> {
   return playWritten(options, async (stage) => {
     await join(stage, 4);

@@ -1,4 +1,4 @@
-/** A replica in a cluster of two, on the store of a test, for tests of its answers to messages. */
+/** Builds a replica on a test's store, for testing how it replies to messages. By default the replica belongs to a two-node cluster. */
 
 import {
   defaultTiming,
@@ -21,7 +21,7 @@ import type { PageSources } from '../../../src/replica/pages/tree-pages.ts';
 import { WholeTrees } from '../../../src/replica/pages/whole-trees.ts';
 import type { ClosedTimestamp } from '../../../src/replica/floor/floor-promise.ts';
 
-/** The configuration of n1 in a cluster of N nodes, which all own all keys. */
+/** Returns the configuration of n1 in a cluster of `quorum.n` nodes, where every node replicates every key. */
 export function configWith(quorum: QuorumSettings): NodeConfig {
   return {
     id: 'n1' as NodeId,
@@ -40,7 +40,7 @@ export function configWith(quorum: QuorumSettings): NodeConfig {
 
 export const pairConfig = configWith({ n: 2, r: 1, w: 1 });
 
-/** The wall time of `replicaOn`. */
+/** The initial wall-clock time of the default clock in `replicaOn`. */
 export const wallMs = 1_000_000;
 
 export function silentCounters(): Counters {
@@ -63,12 +63,12 @@ export function replicaOn(
     readonly observer?: Observer;
     readonly vouchesFor?: (partition: number) => boolean;
     readonly config?: NodeConfig;
-    /** That of `config` by default. */
+    /** Defaults to the placement derived from `config`. */
     readonly placement?: PlacementTable;
     readonly closedTimestamp?: Pick<ClosedTimestamp, 'check'>;
-    /** Brings pages of trees from other nodes; there are none by default. */
+    /** Fetches B+tree pages from other nodes. The default returns no pages. */
     readonly fetch?: PageSources['fetch'];
-    /** By default nobody else has any pages. */
+    /** Ensures that the replica has all pages of each B+tree that it stores. By default, missing pages are requested through `fetch`. */
     readonly trees?: WholeTrees;
     readonly groups?: readonly string[];
   } = {},

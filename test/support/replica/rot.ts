@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 
-/** Flips a bit of a value, which must be on the disk once, and lets a scrub find it. */
+/** Flips a bit in `value` on the node's disk, then runs a scrub to detect the corruption. The value must be stored exactly once. */
 export async function rot(node: SimNode, value: string): Promise<void> {
   let flipped = 0;
   for (const path of node.disk.paths().filter((each) => each.endsWith('.seg'))) {

@@ -1,4 +1,4 @@
-/** One key on a simulated cluster, with the roles that its nodes have for it, for stories in which the network splits. */
+/** A helper for network partition tests. It operates on one key in a simulated cluster, and identifies the key's replicas. */
 
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';
@@ -11,7 +11,7 @@ import { apiOf, bytes, second, textOf, type Stage } from './stage-harness-contra
 export class SplitReplicas {
   readonly key: Uint8Array;
   readonly replicas: readonly [SimNode, SimNode, SimNode];
-  /** The nodes that are no replicas, in the order in which they get hints. */
+  /** The nodes that are not replicas of the key, in the order in which they are chosen to store hints. */
   readonly others: readonly SimNode[];
   readonly #stage: Stage;
 
@@ -31,7 +31,7 @@ export class SplitReplicas {
     return this.others[index] ?? assert.fail(`no node ${index} beside the replicas`);
   }
 
-  /** Cuts each side off from all other nodes, and waits until all have noticed. */
+  /** Isolates each group in `sides` from all other nodes, and waits for the nodes to detect the partition. */
   async split(...sides: readonly (readonly SimNode[])[]): Promise<void> {
     const { cluster, world } = this.#stage;
     cluster.network.heal();
@@ -45,7 +45,7 @@ export class SplitReplicas {
     await world.sleep(4 * second);
   }
 
-  /** A plain write, or without a value a plain delete, that must be acknowledged. */
+  /** Performs a blind write, or a blind delete if `value` is undefined, and asserts that it is acknowledged. */
   async write(node: SimNode, value: string | undefined, options: Partial<PutRequest> = {}): Promise<void> {
     const request = { key: this.key, ...options };
     const api = apiOf(node);
@@ -56,12 +56,12 @@ export class SplitReplicas {
     await this.#stage.world.sleep(second / 10);
   }
 
-  /** An atomic update that must succeed. */
+  /** Performs an atomic update and asserts that it succeeds. */
   async update(node: SimNode, change: (held: HeldValue | undefined) => Change): Promise<void> {
     await this.#change(apiOf(node), change, false);
   }
 
-  /** Writes the value again under a higher ballot, as recovery and failed conditions do. */
+  /** Rewrites the current value under a higher Paxos ballot, as happens during recovery or after a failed conditional write. */
   async rewrite(node: SimNode): Promise<void> {
     await this.#change(apiOf(node), () => ({ kind: 'keep' }), true);
   }
@@ -80,7 +80,7 @@ export class SplitReplicas {
     await this.#stage.world.sleep(second / 10);
   }
 
-  /** Heals the network, and returns what all nodes read once no hint is left. */
+  /** Heals the network and waits for all hints to be delivered. Asserts that all running nodes read the same value, and returns it. */
   async settled(): Promise<string | undefined> {
     const { cluster, world } = this.#stage;
     cluster.network.heal();
@@ -101,12 +101,12 @@ export function hintsAt(node: SimNode): number {
   return apiOf(node).hints().count;
 }
 
-/** The update that sets a value. */
+/** Returns an update function that sets the value. */
 export function set(value: string): () => Change {
   return () => ({ kind: 'put', value: bytes(value) });
 }
 
-/** The update that changes only the expiry. */
+/** An update function that changes only the expiry. */
 export function expire(held: HeldValue | undefined): Change {
   const { value, dot } = held ?? assert.fail('the key is there');
   return { kind: 'put', value, expiresAtMs: dot.wallMs + 3_600_000, isExpiryOnly: true };

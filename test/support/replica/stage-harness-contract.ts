@@ -1,6 +1,5 @@
 /**
- * A running cluster of real nodes in the simulator, for stories that need a whole cluster: N = 3, R = W = 2,
- * durable writes.
+ * Runs a cluster of real nodes in the simulator, for tests that need a whole cluster. The defaults are N = 3, R = W = 2 and durable writes.
  */
 
 import assert from 'node:assert/strict';
@@ -24,13 +23,13 @@ export const second = 1_000_000;
 export interface Stage {
   readonly world: World;
   readonly cluster: SimCluster;
-  /** A story that asks for fewer nodes gets the first nodes of this list. */
+  /** The cluster's nodes. Despite the type, the list is shorter if the test requests fewer than three nodes. */
   readonly nodes: readonly [SimNode, SimNode, SimNode, ...SimNode[]];
-  /** The serving node with this number, from 1. */
+  /** Returns the API of a node, which must be serving. Nodes are numbered from 1. */
   node(number: number): NodeApi;
-  /** The machine with this number, from 1. */
+  /** Returns the simulated machine of a node. Nodes are numbered from 1. */
   machine(number: number): SimNode;
-  /** Delays every message to and from the node by half of this time; 0 ends the delay. */
+  /** Delays every message to and from the node by half of `roundTripMs`. Pass 0 to remove the delay. */
   slowDown(number: number, roundTripMs: number): void;
   /** The duration of `action` in virtual milliseconds. */
   timeMs(action: () => Promise<unknown>): Promise<number>;
@@ -38,7 +37,7 @@ export interface Stage {
 
 export interface StageOptions extends Partial<Omit<SharedConfig, 'timing'>> {
   readonly nodes?: number;
-  /** How many of them start before the story; all by default. */
+  /** The number of nodes to start before the test body runs; all by default. */
   readonly started?: number;
   readonly seed?: number;
   readonly timing?: Partial<Timing>;
@@ -48,7 +47,7 @@ export interface StageOptions extends Partial<Omit<SharedConfig, 'timing'>> {
   readonly aroundStore?: (store: Store, clock: Clock, caches: StoreCaches | undefined) => Store;
 }
 
-/** Plays a story on a cluster whose nodes have known each other for two seconds. */
+/** Starts a cluster, gives its nodes two seconds to discover each other, and runs the test body `story`. */
 export function playOnStage(options: StageOptions, story: (stage: Stage) => Promise<void>): Promise<void> {
   const {
     nodes = 3,
@@ -86,7 +85,7 @@ export function playOnStage(options: StageOptions, story: (stage: Stage) => Prom
           checksum: crc32,
           partitions: config.partitions,
           durability: { mode: 'always' },
-          // By default each start writes mebibytes of zeros, to reserve space for the log.
+          // Use small sizes, because by default each startup writes several MiB of zeros to preallocate the log.
           segmentBytesMax: 2 ** 20,
           preallocatedBytes: 2 ** 16,
           valueBytesMax: config.valueBytesMax,
@@ -118,7 +117,7 @@ export function apiOf(node: SimNode | undefined): NodeApi {
   return node.api;
 }
 
-/** The value that a read found, or the kind of another outcome. */
+/** Returns the value as text if the read found one, otherwise the outcome's `kind`. */
 export function textOf(outcome: ReadOutcome | undefined): string | undefined {
   return outcome?.kind === 'found' ? new TextDecoder().decode(outcome.version.value) : outcome?.kind;
 }

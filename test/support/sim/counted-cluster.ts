@@ -1,4 +1,4 @@
-/** A simulated cluster with default settings and exact delays, whose messages and round trips can be counted. */
+/** A simulated cluster for counting messages and round trips. It uses default settings and, optionally, fixed delays. */
 
 import assert from 'node:assert/strict';
 import { decodeMessage } from '../../../src/protocol/message-codec.ts';
@@ -11,14 +11,14 @@ import { SimulatedRedis, type SimulatedRedisClient } from '../redis/simulated-re
 
 export interface CountedOptions {
   readonly nodes: number;
-  /** Between two nodes; by default that of a healthy local network, which varies. */
+  /** A fixed round-trip time between nodes. By default the delay varies, as on a healthy local network. */
   readonly roundTripMs?: number;
   readonly syncMs?: number;
-  /** Whether the cluster has a cache, and a client that tracks keys. */
+  /** Whether to configure a cache prefix and connect a client with `CLIENT TRACKING` enabled. */
   readonly isWatched?: boolean;
 }
 
-/** The messages that requests of clients cause. */
+/** The kinds of internode message that client requests cause. */
 const ofClients: ReadonlySet<string> = new Set(
   'put stored claim claimed get got get-fingerprints fingerprints get-mixed got-mixed take-turn end-turn turn publish published'.split(
     ' ',
@@ -42,14 +42,14 @@ export class CountedCluster {
     return (node && this.#redis.connect(node)) ?? assert.fail('the node serves');
   }
 
-  /** The nodes that hold a key, in their order of preference. */
+  /** Returns the key's replicas, in preference list order. */
   replicasOf(key: string): readonly SimNode[] {
     const { nodes } = this.cluster;
     const { owners = [] } = nodes[0]?.api?.placementOf(new TextEncoder().encode(key)) ?? {};
     return owners.flatMap((id) => nodes.find((node) => node.id === id) ?? []);
   }
 
-  /** Counts requests and replies between nodes, including those that follow the answers to clients. */
+  /** Counts the internode requests and replies that `action` causes, including any sent after the client has received its reply. */
   async countMessages(action: () => Promise<unknown>): Promise<number> {
     const { network } = this.cluster;
     await this.world.sleep(200_000);
@@ -64,7 +64,7 @@ export class CountedCluster {
     return count;
   }
 
-  /** Messages of all kinds that one node sends per second, on average. */
+  /** Returns the average number of messages, of any kind, that a node sends per second. */
   async countIdleMessages(forMicros: number): Promise<number> {
     const { network, nodes } = this.cluster;
     let count = 0;
@@ -74,7 +74,7 @@ export class CountedCluster {
     return count / nodes.length / (forMicros / 1e6);
   }
 
-  /** Cuts a node's power, so that no connection is reset. Resolves to the milliseconds until all others count it as down. */
+  /** Cuts a node's power, which sends no connection resets. Resolves to the time in milliseconds until all other nodes mark it as down. */
   async timeUntilAllMiss(victim: SimNode): Promise<number> {
     const { cluster, world } = this;
     const beganAtMicros = world.scheduler.nowMicros;

@@ -1,4 +1,4 @@
-/** Operations of clients and their answers, for the tests of checkers. All are on the key `k`. */
+/** Builders for client operations and their outcomes, for testing history checkers. All operations use the key `k`. */
 
 import type { NodeId } from '../../../src/core/config.ts';
 import { crc32 } from '../../../src/core/crc32.ts';
@@ -26,14 +26,14 @@ export function unknown(wallMs: number): WriteOutcome {
   return { kind: 'unknown', code: 'QUORUM_NOT_MET', dot: dot(wallMs), acknowledged: 1, required: 2, message };
 }
 
-/** `value` may be the id of the put that wrote it. */
+/** Builds the outcome of a read that found a value. A numeric `value` stands for the value written by the put with that id. */
 export function found(wallMs: number, value: Uint8Array | number, expiresAtMs = 0): ReadOutcome {
   const bytes = typeof value === 'number' ? uniqueValue(value, 30) : value;
   const record = { key: new TextEncoder().encode('k'), dot: dot(wallMs), value: bytes, expiresAtMs };
   return { kind: 'found', version: encodeRecord(record, crc32).version, ...counted };
 }
 
-/** A read that found nothing, or the tombstone with this timestamp. */
+/** Builds the outcome of a read that found no value. If `wallMs` is given, the read found a tombstone with that timestamp. */
 export function missing(wallMs?: number, by?: string): ReadOutcome {
   if (wallMs === undefined) return { kind: 'missing', digest: undefined, ...counted };
   const digest = { dot: dot(wallMs, by), tombstone: true, expiresAtMs: 0, checksum: 0 };

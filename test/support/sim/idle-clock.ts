@@ -1,4 +1,6 @@
-/** A clock for tests of the client whose requests are answered at once: time passes only when nothing else happens. */
+/**
+ * A fake clock for client tests in which requests are answered immediately. Time advances only after pending promise callbacks have run.
+ */
 
 import type { ClientEnvironment } from '../../../src/client/failover.ts';
 

@@ -1,18 +1,18 @@
 /**
- * Judges by trial whether a register's history is linearizable. This is the search of Wing and Gong (1993)
- * with the memory of visited states that Lowe added ("Testing for linearizability", 2017).
+ * A brute-force linearizability checker for a register's history. It uses the search algorithm of Wing and Gong (1993), with Lowe's
+ * memoisation of visited states ("Testing for linearizability", 2017).
  *
- * An operation may come next if none of the remaining ones ended before it started. Two paths to the same set
- * of operations and the same value have the same future, so the second is not followed. The search is
- * exponential in the worst case and does not use zones. It serves to check `judgeByZones` on small histories.
+ * An operation can be linearized next if no remaining operation ended before it started. A state is the set of linearized operations plus
+ * the register's value, and each state is explored only once. The search is exponential in the worst case. It is independent of the faster
+ * `judgeByZones` algorithm, and is used to cross-check that algorithm on small histories.
  */
 
 import type { RegisterOperation } from '../../../src/sim/linearizability/register.ts';
 
-/** A set of operations is stored in the bits of one integer. */
+/** The maximum history length. It is limited because a set of operations is stored as a bitmask in one integer. */
 export const searchOperationsMax = 30;
 
-/** Throws for more than `searchOperationsMax` operations. */
+/** Returns whether the history is linearizable. Throws if it has more than `searchOperationsMax` operations. */
 export function isLinearizableBySearch(operations: readonly RegisterOperation[]): boolean {
   if (operations.length > searchOperationsMax) {
     throw new RangeError(`the search takes ${searchOperationsMax} operations, not ${operations.length}`);
@@ -25,7 +25,7 @@ export function isLinearizableBySearch(operations: readonly RegisterOperation[])
     const remaining = operations
       .map((operation, index) => ({ operation, bit: 1 << index }))
       .filter(({ bit }) => (done & bit) === 0);
-    // An operation without an end need not take effect.
+    // An operation that never completed does not have to take effect.
     if (remaining.every(({ operation }) => operation.endMicros === undefined)) return true;
     const firstEnd = Math.min(...remaining.map(({ operation }) => endOf(operation)));
     return remaining.some(({ operation, bit }) => {

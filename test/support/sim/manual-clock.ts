@@ -1,7 +1,7 @@
 /**
- * A clock that moves only when a test moves it, for units that need time but no network or disk.
+ * A manually advanced clock, for unit tests that need time but no network or disk.
  *
- * `advance` runs due timers in the order of their times.
+ * `advance` runs due timers in deadline order.
  */
 
 import type { CancelTimer, Clock } from '../../../src/ports/clock.ts';
@@ -28,7 +28,7 @@ export class ManualClock implements Clock {
     return this.#elapsedMs;
   }
 
-  /** Timers that are neither due nor cancelled. */
+  /** The number of pending timers. */
   get timers(): number {
     return this.#timers.size;
   }
@@ -43,12 +43,12 @@ export class ManualClock implements Clock {
     this.startTimer(0, callback);
   }
 
-  /** Sets the wall clock; the monotonic clock and the timers stay. */
+  /** Sets the wall clock without affecting the monotonic clock or the timers. */
   setWall(wallMs: number): void {
     this.#wallMs = wallMs;
   }
 
-  /** Moves both clocks and runs due timers, each at its time. */
+  /** Advances the wall and monotonic clocks, running each timer at its deadline. */
   advance(byMs: number): void {
     const untilMs = this.#elapsedMs + byMs;
     for (;;) {
@@ -61,7 +61,7 @@ export class ManualClock implements Clock {
     this.#moveTo(untilMs);
   }
 
-  /** Moves both clocks as for a stalled process: due timers run late, all at the end. */
+  /** Simulates a stalled process: advances the wall and monotonic clocks first, then runs all overdue timers. */
   sleepThrough(byMs: number): void {
     this.#moveTo(this.#elapsedMs + byMs);
     this.advance(0);

@@ -1,4 +1,4 @@
-/** A plan of `owners-move` for tests. It is fixed, because the drawn ones change when new faults are added. */
+/** A fixed test plan for the `owners-move` scenario. Seed-generated plans are unsuitable, because they change whenever a fault is added. */
 
 import { noFaults } from '../../../src/sim/plans/fault-kinds.ts';
 import { ordinaryPlan } from '../../../src/sim/plans/ordinary-plan.ts';
@@ -22,7 +22,7 @@ export const movingOwnersPlan = ownersMove.planFrom({
   quorumMode: 'strict',
   partitions: 8,
   faults,
-  // Few keys and many clients, so that a lost write or an old read is noticed.
+  // The workload below has few keys and many clients, so that a lost write or a stale read is detected.
   faultPauseMicros: 3_000_000,
   restartMicrosMax: 1_000_000,
   timing: { ...ordinaryPlan.timing, requestTimeoutMs: 300 },

@@ -1,9 +1,9 @@
 /**
- * How close do keys come to linearizable registers? This scenario has few keys, strict quorums that always intersect, and clients that
- * follow a discipline of writing.
+ * A scenario that measures how closely keys behave like linearizable registers. It uses few keys, strict quorums that always intersect, and
+ * clients that follow one `WriteDiscipline`.
  *
- * Nodes crash, clocks are off and networks misbehave as the seed's plan says. `KeyRegister` judges the
- * history, and docs/reference/guarantees.md says what each discipline achieves.
+ * The seed's plan determines the node crashes, clock skew and network faults. `KeyRegister` checks the history, and
+ * docs/reference/guarantees.md describes what each discipline guarantees.
  */
 
 import type { Dot } from '../../../src/core/record/dot.ts';
@@ -20,9 +20,11 @@ import { keyName } from '../../../src/sim/clients/workload.ts';
 import { startWithinMicros, whileFaultsStrike } from '../../../src/sim/scenarios/under-faults.ts';
 
 /**
- * How clients write. `anywhere`: at any node, without a context. `one-coordinator`: only at the key's one
- * node. `hand-on`: at any node, with the newest version of the key that any client was shown, as with clients that share their causal
- * context.
+ * How clients send writes:
+ * - `anywhere`: to any node, without a causal context.
+ * - `one-coordinator`: always to the same node for a given key.
+ * - `hand-on`: to any node, with the newest version of the key that any client has seen as the causal context. This models clients that
+ *   share their context.
  */
 export type WriteDiscipline = 'anywhere' | 'one-coordinator' | 'hand-on';
 
@@ -33,7 +35,7 @@ const putPerMillion = 400_000;
 const deletePerMillion = 50_000;
 const restMicros = 15_000_000;
 
-/** The plan with clocks that all show true time. */
+/** Returns a copy of the plan with no clock offset, drift or jumps. */
 export function withTrueClocks(plan: SwarmPlan): SwarmPlan {
   const faults = { ...plan.faults, clockJumps: false, clockSteps: false, clockStepsOfAll: false };
   return { ...plan, clockOffsetMsMax: 0, clockDriftPerMillionMax: 0, faults };
@@ -73,7 +75,7 @@ async function runClient(
     readonly plan: SwarmPlan;
     readonly discipline: WriteDiscipline;
     readonly history: History;
-    /** The newest version of each key that any client was shown. */
+    /** The id of the newest version of each key that any client has seen. */
     readonly shown: Map<string, Dot>;
   },
   random: SimRandom,
@@ -81,8 +83,7 @@ async function runClient(
   const { world, cluster, plan, discipline, history, shown } = run;
   const client = new SimClient({ world, history, random: random.fork('travel') });
   for (let done = 0; done < operationsPerClient; done++) {
-    // Half of the operations follow the previous one at once. Only then do small differences between clocks
-    // show.
+    // Send half of the operations without a pause, because only back-to-back operations expose small clock skews.
     if (random.below(2) === 0) await world.sleep(random.skewed(0, plan.workload.pauseMicrosMax));
     const index = random.below(keys);
     const key = keyName(index);

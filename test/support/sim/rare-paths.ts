@@ -1,4 +1,4 @@
-/** Runs seeds until they have covered given rare code paths. */
+/** Runs simulator seeds until a given set of rare code paths is covered. */
 
 import assert from 'node:assert/strict';
 
@@ -10,15 +10,15 @@ import { Sometimes } from '../../../src/sim/sometimes.ts';
 const seedsMax = 20;
 
 /**
- * Plays a plan with one seed after the other until each of these rare paths was taken. Fails when a guarantee is violated, or when no seed
- * takes a path. Resolves to how often all paths were taken, and how many atomic updates took effect.
+ * Runs a plan with successive seeds until every code path in `paths` is covered. Fails if a guarantee is violated, or if a path is still
+ * not covered after `seedsMax` seeds. Resolves to the hit count of each path and the number of acknowledged updates.
  */
 export async function playRarePaths(
   plan: SwarmPlan,
   options: {
     readonly paths: readonly string[];
     readonly firstSeed: number;
-    /** How many seeds are played in any case. */
+    /** The minimum number of seeds to run, even if all paths are covered sooner. */
     readonly seedsMin?: number;
   },
 ): Promise<{ readonly sometimes: Sometimes; readonly acknowledged: number }> {

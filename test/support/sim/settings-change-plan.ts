@@ -1,4 +1,6 @@
-/** A plan of `settings-change` for tests. It is fixed, because the drawn ones change when new faults are added. */
+/**
+ * A fixed test plan for the `settings-change` scenario. Seed-generated plans are unsuitable, because they change whenever a fault is added.
+ */
 
 import { noFaults } from '../../../src/sim/plans/fault-kinds.ts';
 import { ordinaryPlan } from '../../../src/sim/plans/ordinary-plan.ts';

@@ -1,6 +1,8 @@
 /**
- * A `fetch` that answers as a node does for one key that keeps siblings. It merges writes as replicas do, and fails
- * as often as it is told: before a write or after it, with and without an answer.
+ * A fake `fetch` that imitates a node serving one key with siblings (concurrent versions). It merges writes as replicas do.
+ *
+ * It injects failures at a configurable rate: a connection error before or after the request is executed, or a 503 response after it is
+ * executed.
  */
 
 import type { ClientEnvironment } from '../../../src/client/failover.ts';
@@ -12,14 +14,14 @@ import { joinStates, type Sibling, type SiblingState } from '../../../src/core/s
 import { answer, lostConnection } from './simulated-fetch.ts';
 
 export class SiblingNode {
-  /** Requests that it carried out, and how they were answered. */
+  /** The HTTP method and status of each executed request, before any injected failure. */
   readonly done: string[] = [];
   readonly #random: () => number;
   readonly #failing: number;
   #state: SiblingState = { siblings: [], seen: nothingSeen };
   #nowMs = 1_000;
 
-  /** `failing` is the share of requests that fail. */
+  /** `failing` is the fraction of requests that fail. */
   constructor(random: () => number = () => 0.5, failing = 0) {
     this.#random = random;
     this.#failing = failing;

@@ -1,6 +1,4 @@
-/**
- * `fetch`, time and randomness for the client library in a simulation. Nodes are `http://n1`, `http://n2`, …
- */
+/** Provides `fetch`, time and randomness to the client library in a simulation. Node URLs are `http://n1`, `http://n2`, … */
 
 import type { ClientEnvironment } from '../../../src/client/failover.ts';
 import type { SimulatedCluster, SimulatedRead, SimulatedWrite } from '../../../src/sim/simulation-api.ts';
@@ -52,13 +50,13 @@ function writeAnswer({ kind, code, context }: SimulatedWrite): Response {
   return answer(503, headers, JSON.stringify({ code, outcome }));
 }
 
-/** The error that Node's `fetch` throws. */
+/** Creates the error that Node's `fetch` throws when a connection is lost or refused. */
 export function lostConnection(kind: 'lost' | 'not-sent'): TypeError {
   const code = kind === 'lost' ? 'UND_ERR_SOCKET' : 'ECONNREFUSED';
   return new TypeError('fetch failed', { cause: Object.assign(new Error(kind), { code }) });
 }
 
-/** Replaces a real `Response`, whose streams need the event loop. */
+/** Creates a stub `Response`. A real `Response` cannot be used in a simulation, because its streams need the event loop. */
 export function answer(status: number, headers: Record<string, string>, text: string): Response {
   const body = new TextEncoder().encode(text);
   return {

@@ -1,4 +1,4 @@
-/** Two clusters in one simulation, with latency between them. By default they are `e1` to `e3`, and `u1` to `u3`. */
+/** Two clusters in one simulation, with latency between them. By default their nodes are `e1` to `e3` and `u1` to `u3`. */
 
 import assert from 'node:assert/strict';
 import type { NodeConfig, Timing } from '../../../src/core/config.ts';
@@ -20,16 +20,16 @@ export interface TwoRegions {
   readonly world: World;
   readonly eu: SimCluster;
   readonly us: SimCluster;
-  /** Lets `us` follow `eu`, and waits until it has everything. */
+  /** Makes `us` replicate from `eu`, and waits for the initial sync to finish. */
   join(): Promise<void>;
-  /** Waits until a region that has just begun to follow has everything. */
+  /** Waits for a newly linked follower region to finish its initial sync. */
   filled(follower: SimCluster): Promise<void>;
   cut(): void;
   mend(): void;
   until(condition: () => boolean, seconds?: number): Promise<void>;
 }
 
-/** Plays a story on two clusters that don't know each other yet. */
+/** Runs the test body `story` on two clusters that are not yet linked as regions. */
 export function playInRegions(
   {
     seed = 7,
@@ -55,7 +55,7 @@ export function playInRegions(
       assert.ok(await eu.waitUntil(condition, seconds * second), `it comes to pass: ${String(condition)}`);
     };
     const filled = async (follower: SimCluster): Promise<void> => {
-      // By then all its nodes have learned that the others are empty too.
+      // Wait until each of the follower's nodes has learned that its peers are empty too.
       await world.sleep(2 * second);
       await until(() => follower.nodes.every(({ api }) => api?.readiness().read === true));
     };

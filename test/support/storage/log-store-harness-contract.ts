@@ -1,7 +1,7 @@
 /**
- * The store on a simulated disk, for its tests.
+ * A test harness that runs the log store on a simulated disk.
  *
- * The clock is real, but no test waits for it: the disk works in event-loop ticks.
+ * The clock is real, but tests never wait for it, because simulated disk operations complete in event-loop ticks.
  */
 
 import type { StoredRecord } from '../../../src/core/record/record.ts';
@@ -26,10 +26,10 @@ export const testClock: Clock = {
   nextTurn: (callback) => void setImmediate(callback),
 };
 
-/** The default options of tests for the store; a test may replace them. */
+/** Overrides for the store's default test options. `level` is the compatibility level (format version), by default the latest. */
 export type TestOptions = Partial<Omit<LogStoreOptions, 'disk'>> & { readonly level?: number };
 
-/** A new disk, and a store on it. */
+/** Creates a simulated disk and opens a store on it. */
 export async function openOnDisk(
   options?: TestOptions,
 ): Promise<{ readonly disk: SimDisk; readonly store: LogStore }> {
@@ -38,13 +38,13 @@ export async function openOnDisk(
 }
 
 interface HoldingDisk extends SimDisk {
-  /** Functions that finish the operations that `holds` has selected. */
+  /** The completion callbacks of the operations that are currently paused. */
   readonly held: (() => void)[];
   holds: (operation: DiskOperation, bytes: number) => boolean;
   release(): void;
 }
 
-/** A disk that keeps operations waiting. */
+/** Creates a disk that pauses every operation matching its `holds` predicate until `release` is called. */
 export function holdingDisk(): HoldingDisk {
   const disk: HoldingDisk = Object.assign(
     new SimDisk({
@@ -74,11 +74,11 @@ export async function openTestStore(disk: Disk, options: TestOptions = {}): Prom
     checksum: zlibChecksum,
     partitions: 16,
     durability: { mode: 'always' },
-    // The disk must hold only the writes of the test.
+    // Disable preallocation, so that the disk contains only the test's writes.
     preallocatedBytes: 0,
-    // By default each start writes a mebibyte of zeros, to reserve space for the log.
+    // Use small segments, because by default each startup writes 1 MiB of zeros to reserve space for the log.
     segmentBytesMax: 2 ** 20,
-    // Reads must reach the disk.
+    // Disable the log tail cache, so that reads go to the disk.
     tailBytes: 0,
     ...options,
   });
@@ -86,7 +86,7 @@ export async function openTestStore(disk: Disk, options: TestOptions = {}): Prom
   return store;
 }
 
-/** One disk and its store. `open` and similar methods return a new store, which replaces the previous store. */
+/** Manages one simulated disk and its store. `open`, `reopen` and `crash` each return a new store, which replaces the previous store. */
 export class LogStoreHarness {
   readonly partitions = 16;
   readonly disk = new SimDisk();
@@ -98,7 +98,7 @@ export class LogStoreHarness {
     this.#defaults = defaults;
   }
 
-  /** Opens the store for the first time; called once. */
+  /** Opens the store for the first time. Call it only once. */
   async open(options: TestOptions = {}): Promise<LogStore> {
     this.#options = { ...this.#defaults, ...options };
     return await this.#open();
@@ -110,13 +110,15 @@ export class LogStoreHarness {
     return await this.#open();
   }
 
-  /** Kills the store without a clean stop, drops data that is not durable, and opens the rest. */
+  /** Simulates a crash: discards all data that is not durable, and reopens the store without a clean shutdown. */
   async crash(): Promise<LogStore> {
     this.disk.crash();
     return await this.#open();
   }
 
-  /** Flips a bit of a record's value on the disk, in the own key space. No read has noticed it yet. */
+  /**
+   * Flips a bit in the value of a replica record (not a hint) on disk. The store does not detect the corruption until it reads the record.
+   */
   async rot(record: StoredRecord): Promise<LogStore> {
     for (const path of this.disk.paths().filter((each) => each.endsWith('.seg'))) {
       const at = Buffer.from(this.disk.readNow(path) ?? []).lastIndexOf(Buffer.from(record.bytes));
@@ -125,7 +127,7 @@ export class LogStoreHarness {
     return await Promise.resolve(this.#store ?? this.#open());
   }
 
-  /** Opens a folder from `Store.backup` as a separate data directory; the caller closes the store. */
+  /** Opens a folder created by `Store.backup` as a separate data directory. The caller must close the returned store. */
   async openBackup(path: string): Promise<LogStore> {
     return await openTestStore(below(this.disk, path), this.#options);
   }
@@ -140,7 +142,7 @@ export class LogStoreHarness {
   }
 }
 
-/** Turns the part of a disk below a folder into a separate disk. */
+/** Returns a view of `disk` rooted at `folder`. */
 function below(disk: Disk, folder: string): Disk {
   const full = (path: string): string => (path === '' ? folder : `${folder}/${path}`);
   return {

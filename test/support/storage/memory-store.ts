@@ -1,7 +1,8 @@
 /**
- * The model of a store, with a map for each space: the oracle of `src/storage/differential.test.ts`.
+ * An in-memory reference model of a store, used as the oracle in `src/storage/differential.test.ts`. It has one map for the replica's
+ * records and one for each hint target.
  *
- * It keeps everything, answers at once and never fails, so it has no disks, limits or tombstone floors.
+ * It retains every key, responds immediately and never fails. It has no disk, limits or tombstone garbage collection.
  */
 
 import type { EntryRun } from '../../../src/core/record/entry-run.ts';
@@ -13,7 +14,7 @@ import { RunningSum, type VersionSum } from '../../../src/core/tree/version-sum.
 import type { MergeResult, ScanCursor, ScanPage, Store, VersionPage } from '../../../src/storage/store.ts';
 import { keyText } from './store-contract-records.ts';
 
-/** The part of a store that the model has. */
+/** The subset of `Store` that the model implements. */
 export type ModelledStore = Pick<
   Store,
   | 'get'
@@ -59,7 +60,7 @@ export class MemoryStore implements ModelledStore {
     return Promise.resolve(records.map((record) => mergeInto(this.#own, record)));
   }
 
-  /** The cursor is the number of earlier entries, because nothing changes while the test scans. */
+  /** The cursor is a plain offset, which is safe because the test does not write during a scan. */
   scan({ after, partition, limit }: Parameters<Store['scan']>[0]): Promise<ScanPage> {
     const from = Number(after ?? 0);
     const all = this.#inOrder().filter(
@@ -83,7 +84,7 @@ export class MemoryStore implements ModelledStore {
     return Promise.resolve(sums);
   }
 
-  /** Returns everything at once and ignores the limit. */
+  /** Returns all versions in the range as a single page, ignoring the limit. */
   listVersions(range: TokenRange): Promise<VersionPage> {
     const records = this.#inOrder().filter(({ token }) => isWithin(token, range));
     const versions = records.map(({ token, version }) => {

@@ -1,12 +1,9 @@
-/** Power cuts at a chosen operation of a simulated disk. */
+/** Injects a power cut at a chosen operation of a simulated disk. */
 
 import { SimulatedCrash } from '../../../src/sim/disk/disk-faults.ts';
 import type { SimDisk } from '../../../src/sim/disk/sim-disk.ts';
 
-/**
- * Runs `work`, and cuts the power before disk operation number `at`, counted from 0 from now. Resolves to whether `work` finished
- * before the cut.
- */
+/** Runs `work`, and cuts the power after `at` further disk operations. Resolves to true if `work` finished before the power cut. */
 export async function endsBeforeCut(
   disk: SimDisk,
   at: number,

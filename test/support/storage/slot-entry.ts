@@ -1,8 +1,8 @@
-/** Slots of an index, for its tests. */
+/** Builds index slots for tests. */
 
 import type { SlotEntry } from '../../../src/storage/index/index-slot.ts';
 
-/** The content of a slot, with zeros for all fields that a test does not set. */
+/** Returns a slot entry with the given fields. All other fields are 0 or false. */
 export function slotEntryOf(fields: Partial<SlotEntry>): SlotEntry {
   return {
     tokenHigh: 0,

@@ -1,8 +1,8 @@
 /**
- * Store contract, consensus: a replica keeps its Paxos promises.
+ * Store contract tests for consensus: a replica must honour its Paxos promises.
  *
- * The model holds one version and one promise. Random prepares, writes and repairs of one key, with restarts in between, must have
- * the outcomes that the model predicts.
+ * A reference model tracks one version and one promise. The tests apply random prepares, writes and repairs to one key, with restarts in
+ * between, and check each outcome against the model.
  */
 
 import assert from 'node:assert/strict';
@@ -38,12 +38,12 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
   { maxLength: 12 },
 );
 
-/** A model acceptor. Ballots are numbers, and 0 means none. */
+/** A reference model of a Paxos acceptor. Ballots are numbers, and 0 means no ballot. */
 class ModelOwner {
   held = { timestamp: 0, agreed: false };
   promisedMs = 0;
 
-  /** The refusal that a step must get, if any. */
+  /** Applies a step to the model. Returns the expected error code, or undefined if the store must accept the step. */
   judge({ kind, wallMs }: Step): ErrorCode | undefined {
     const { held } = this;
     const isStanding = this.promisedMs > this.held.timestamp;
@@ -62,24 +62,24 @@ class ModelOwner {
     )
       return 'CLAIMED';
     if (kind !== 'write' && !agreed && held.agreed && wallMs > held.timestamp) {
-      // A Paxos round rewrites both under a higher ballot.
+      // The replica refuses the blind write and promises a higher ballot, so that a Paxos round resolves the two versions.
       this.promisedMs = Math.max(this.promisedMs, wallMs + 0.5);
       return 'CLAIMED';
     }
     if (isStanding && wallMs < this.promisedMs && !isHeld) return 'CLAIMED';
-    // A coordinator that counts this replica must not mistake a later version for its own.
+    // Refuse an older version, or the coordinator would count this replica towards its quorum although it stores a different version.
     if (kind !== 'handoff' && wallMs < held.timestamp && (agreed || held.agreed)) return 'CLAIMED';
     if (wallMs > held.timestamp) this.held = { timestamp: wallMs, agreed };
     return undefined;
   }
 }
 
-/** Each ballot identifies one version, and even ballots are consensus versions. */
+/** In these tests, an even timestamp denotes a version written through consensus, and an odd timestamp denotes a blind write. */
 function isAgreed(wallMs: number): boolean {
   return wallMs % 2 === 0;
 }
 
-/** The base version of a consensus version. */
+/** Returns the timestamp of the version from which a consensus version was computed. */
 function baseOf(wallMs: number): number {
   return wallMs - 2;
 }
@@ -113,7 +113,7 @@ export function contractOfAgreement(withStore: WithStore): void {
         for (const step of all) {
           const [outcome] = await carryOut(store, key, step);
           assert.equal(codeOf(outcome), model.judge(step), `${step.kind} ${step.wallMs}`);
-          // Promises that result from a refusal are written later.
+          // A refusal can create a promise, which is written asynchronously. Wait until it is durable.
           await store.sync();
           if (step.restart === 'stop') store = await harness.reopen();
           if (step.restart === 'crash') store = await harness.crash();
@@ -216,10 +216,10 @@ export function contractOfAgreement(withStore: WithStore): void {
         1,
         'so that a round writes again what repair has brought',
       );
-      // No ballot above the bound was promised.
+      // A version above the bound given to `followPromises` is accepted, because no lost promise can be that high.
       const next = recordOf({ key: 'a', wallMs: 21, from });
       assert.equal(codeOf((await store.mergeRun(runOf([next]), 'write'))[0]), undefined);
-      // A partition that is being rebuilt accepts everything.
+      // While a partition is being rebuilt, the store accepts even versions below the bound.
       const other = recordOf({ key: 'c', wallMs: 10, agreed: true });
       store.setVouched(partitionOf(other.token, harness.partitions), false);
       assert.equal(codeOf((await store.mergeRun(runOf([other])))[0]), undefined);
@@ -249,7 +249,7 @@ export function contractOfAgreement(withStore: WithStore): void {
   withStore(
     'a record that a promise refuses does not affect the other records of its run',
     async (store, harness) => {
-      // The dots right after a consensus version are reserved for its proposer.
+      // The version ids immediately after a consensus version are reserved for that version's proposer.
       await store.merge(recordOf({ key: 'a', wallMs: 5, agreed: true }));
       const others = ['b', 'c'].map((key) => recordOf({ key, wallMs: 5, value: key }));
       const [first = recordOf({ key: '' }), last = first] = others;
@@ -306,7 +306,7 @@ export function contractOfAgreement(withStore: WithStore): void {
     await store.prepare([prepare]);
     await store.stopVouching('lost');
     assert.deepEqual(await store.storedPromises(10), []);
-    // The record that it receives is below the promise.
+    // The store must accept this record, although it is older than the discarded promise.
     const [outcome] = await store.mergeRun(runOf([recordOf({ key: 'a', wallMs: 4, agreed: true })]));
     assert.equal(codeOf(outcome), undefined);
     await store.prepare([recordOf({ key: 'b', wallMs: 5 })]);

@@ -1,6 +1,6 @@
 /**
- * Store contract, corruption: an unreadable version is listed and its key refuses reads. An older record replaces
- * it only on request. All this survives restarts.
+ * Store contract tests for corruption: the store lists a corrupt version and fails reads of its key. An older record replaces the corrupt
+ * version only through `replaceDamaged`. These guarantees hold across restarts.
  */
 
 import assert from 'node:assert/strict';
@@ -24,13 +24,13 @@ async function refuses(store: Store): Promise<void> {
   await assert.rejects(Promise.resolve(store.get(rotten.key, rotten.token)), { code: 'RECORD_CORRUPT' });
 }
 
-/** A store with one corrupt version, and its entry in the list of corrupt versions. */
+/** Writes two records and corrupts one of them. Returns the store and the corrupt version's entry from `listDamaged`. */
 async function damaged(
   store: Store,
   harness: LogStoreHarness,
 ): Promise<{ readonly store: Store; readonly version: DamagedVersion }> {
   for (const record of [rotten, other]) await store.merge(record);
-  // A start that replays the log finds the corruption; a start from a checkpoint assumes that the version is intact.
+  // Take a checkpoint, so that a restart assumes the version is intact. Replaying the log would detect the corruption at startup.
   await store.checkpoint();
   const opened = await harness.rot(rotten);
   await refuses(opened);

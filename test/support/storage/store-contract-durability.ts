@@ -1,6 +1,6 @@
 /**
- * Store contract, durability: with `always`, acknowledged writes survive a crash. So do all versions that a
- * read has returned, because a read must not show data that could still be lost.
+ * Store contract tests for durability: in the `always` fsync mode, acknowledged writes survive a crash. So does every version that a read
+ * has returned, because a read must not expose data that could still be lost.
  */
 
 import assert from 'node:assert/strict';
@@ -39,7 +39,7 @@ export function contractOfDurability(withStore: WithStore): void {
       const record = recordOf({ key: `key ${index}`, value: 'v'.repeat(index * 10) });
       const merged = store.merge(record).then(
         () => void acknowledged.push(record),
-        // A write may reject when the store dies: it was never acknowledged.
+        // The crash may reject a pending write. Ignore the error, since that write was never acknowledged.
         () => undefined,
       );
       outcomes.push(merged);
@@ -56,7 +56,7 @@ export function contractOfDurability(withStore: WithStore): void {
     async (store, harness) => {
       const newer = recordOf({ key: 'a', value: 'newer', wallMs: 2_000 });
       const older = recordOf({ key: 'a', value: 'older', wallMs: 1_000 });
-      // The test does not await the newer write: the acknowledgement of the older write alone guarantees it.
+      // Do not await the newer write: acknowledging the older write must by itself guarantee that the newer write is durable.
       store.merge(newer).catch(() => undefined);
       const result = await store.merge(older);
       const after = await harness.crash();
@@ -117,7 +117,7 @@ export function contractOfDurability(withStore: WithStore): void {
       }
       await assertHeld(opened, ...expected.values());
     });
-    // Shrinking would need a new store for each run.
+    // Disable shrinking, because it would need a new store for each run.
     await fc.assert(property, { numRuns: 10, endOnFailure: true });
   });
 

@@ -1,6 +1,6 @@
 /**
- * Store contract, fingerprints: a read may use them without comparing the key, so a store returns only fingerprints that the token
- * alone determines.
+ * Store contract tests for fingerprints (short identifiers of stored versions). They are looked up by token (key hash), without comparing
+ * keys, so the store must report "unsure" if the token does not identify exactly one intact version.
  */
 
 import assert from 'node:assert/strict';
@@ -48,7 +48,7 @@ export function contractOfFingerprints(withStore: WithStore): void {
     const [one, another] = collidingKeys(2).map((key) => recordOf({ key }));
     assert.ok(one !== undefined && another !== undefined);
     await store.merge(one);
-    // The store has not looked at the key; the checksum tells the two versions apart.
+    // The store matches only the token, so it returns the fingerprint of `one`. The checksum in it distinguishes the two keys' versions.
     await holds(store, [another], [one]);
     await store.merge(another);
     await holds(store, [one, another], ['unsure', 'unsure']);

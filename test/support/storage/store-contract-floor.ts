@@ -1,7 +1,8 @@
 /**
- * Store contract, tombstone floors: the store may forget some records below a floor, and then refuses them.
+ * Store contract tests for floors. A floor is a partition's tombstone GC watermark: the store may purge tombstones and expired values below
+ * it, and refuses new records below it.
  *
- * Most tests raise the floors of all partitions together, so that the token of a key does not matter.
+ * Most tests raise the floors of all partitions together, so it does not matter which partition a key belongs to.
  */
 
 import assert from 'node:assert/strict';

@@ -1,8 +1,8 @@
 /**
- * Store contract, hints: records for unreachable replicas, separate from the store's own.
+ * Store contract tests for hints: records stored on behalf of unreachable replicas, separately from the node's own records.
  *
- * A hint may count toward an acknowledgement, so it is as durable as a merge. The store forgets it only after the delivery of that
- * version.
+ * A hint may count towards a write quorum, so it must be as durable as a normal write. The store removes a hint only after its version has
+ * been delivered.
  */
 
 import assert from 'node:assert/strict';
@@ -15,7 +15,7 @@ import type { HintSummary, Store } from '../../../src/storage/store.ts';
 
 const n2 = 'n2' as NodeId;
 const n3 = 'n3' as NodeId;
-/** Begins with `n2`, so that a careless key layout would confuse the two. */
+/** A node id with `n2` as a prefix, to catch a storage layout that confuses the two ids. */
 const n22 = 'n22' as NodeId;
 
 async function hintValues(store: Store, target: NodeId): Promise<readonly string[]> {

@@ -1,8 +1,7 @@
 /**
- * Store contract, merging: a store holds the merge of all records that it was given for a key.
+ * Store contract tests for merging: for each key, the store holds the merge of all the records that it has received.
  *
- * The reference is `mergeRecords` itself: merging the same records by hand must give the same bytes, in any
- * order and with any repetitions.
+ * `mergeRecords` is the reference. The store must produce the same bytes, regardless of the order of the records and of duplicates.
  */
 
 import assert from 'node:assert/strict';
@@ -235,7 +234,7 @@ export function contractOfMerging(withStore: WithStore): void {
           assert.ok(outcome !== undefined && 'changed' in outcome && outcome.changed);
         }
         for (const record of [fine, also]) await assertHolds(store, record);
-        // A replay must not find the refused records.
+        // Replaying the log must not restore the refused record.
         const reopened = await harness.crash();
         for (const record of [fine, also]) await assertHolds(reopened, record);
         assert.equal(await reopened.get(stale.key, token), undefined);
@@ -258,7 +257,7 @@ export function contractOfMerging(withStore: WithStore): void {
       fc.array(sketch, { minLength: 1, maxLength: 12 }),
       fc.boolean(),
       async (sketches, atOnce) => {
-        // Each run has its own keys, so that all can share one store.
+        // Give each run its own keys, so that all runs can share one store.
         const prefix = `run ${run++} `;
         const records = sketches.map((each) => recordOf({ ...each, key: prefix + each.key }));
         const given = [...records, ...[...records].reverse()];
@@ -276,7 +275,7 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 }
 
-/** Bytes whose pattern does not repeat at a power of two, so that a misplaced block is detected. */
+/** Generates a byte pattern that varies from block to block, so that a misplaced block is detected. */
 function patterned(length: number, seed: number): Uint8Array {
   return Uint8Array.from({ length }, (_, index) => (index * 31 + (index >>> 8) + seed) & 0xff);
 }

@@ -1,6 +1,6 @@
 /**
- * Store contract, pages: a store has every page of the versions that it holds, across any restart, compaction and backup. Pages are
- * in no sum, and forgotten pages do no harm when they come back.
+ * Store contract tests for B+tree pages: the store has every page of each version that it holds, even after a restart, compaction or
+ * backup. Pages are excluded from anti-entropy hashes, and it is harmless for a deleted page to reappear.
  */
 
 import assert from 'node:assert/strict';
@@ -36,7 +36,7 @@ function pageOf(wallMs: number, number: number, of = tree): RunPage {
   };
 }
 
-/** A version with pages of its own. */
+/** Builds a version: a root record and two pages that no other version shares. */
 function versionAt(wallMs: number): { readonly root: StoredRecord; readonly pages: readonly RunPage[] } {
   const root = recordOf({ key: 'board', wallMs, value: `root ${wallMs}`, agreed: true });
   return { root, pages: [pageOf(wallMs, 0), pageOf(wallMs, 1)] };
@@ -48,7 +48,7 @@ async function write(store: Store, wallMs: number): Promise<void> {
   assert.deepEqual(outcome, { changed: true });
 }
 
-/** The names of the pages that a store can read, among those of some versions. */
+/** Returns the names of the readable pages of the given versions, which are identified by timestamp. */
 async function readable(store: Store, versions: readonly number[], of = tree): Promise<string[]> {
   const found: string[] = [];
   for (const name of versions.flatMap((wallMs) => [nameOf(wallMs, 0), nameOf(wallMs, 1)])) {
@@ -90,7 +90,7 @@ export function contractOfPages(withStore: WithStore): void {
     let store: Store = first;
     for (let wallMs = 1_000; wallMs < 1_006; wallMs++) {
       const { root, pages } = versionAt(wallMs);
-      // Large values in front of it wait for a batch of their own, which small entries may overtake.
+      // Queue large values first. Each gets its own batch, which smaller entries may overtake, so the log can be written out of order.
       const long = [0, 1].map((at) =>
         store.merge(recordOf({ key: `long ${at}`, wallMs, value: 'x'.repeat(1_200_000) })),
       );

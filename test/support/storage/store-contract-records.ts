@@ -1,9 +1,9 @@
 /**
- * Records for the store contract, from short sketches, with the encoding of a coordinator.
+ * Helpers for the store contract tests. `recordOf` builds a record from a few fields, encoded as a coordinator would encode it.
  *
- * `collidingKeys` makes different keys with one token. The token hash is not cryptographic: its block step
- * can be solved for the block that leads from any state to any other. A hostile client can do the same, so a
- * store must keep such keys apart.
+ * `collidingKeys` generates distinct keys with the same token (key hash). The hash is not cryptographic: for any two hash states, an input
+ * block can be computed that leads from the first to the second. A hostile client can generate such collisions too, so a store must
+ * distinguish these keys.
  */
 
 import assert from 'node:assert/strict';
@@ -25,15 +25,15 @@ export interface RecordSketch {
   readonly tombstone?: boolean;
   readonly expiresAtMs?: number;
   readonly contentType?: string;
-  /** Whether it is a consensus version. */
+  /** Whether the version was written through consensus. */
   readonly agreed?: boolean;
-  /** The base version that it was computed from; both are consensus versions. */
+  /** The id of the version from which this version was computed. Setting it implies `agreed`. */
   readonly from?: Dot;
 }
 
 const encoder = new TextEncoder();
 
-/** The encoded record of a sketch. */
+/** Encodes a record, using defaults for the fields that `sketch` omits. */
 export function recordOf(sketch: RecordSketch): StoredRecord {
   return encodeRecord(
     {
@@ -56,12 +56,12 @@ export function recordOf(sketch: RecordSketch): StoredRecord {
   );
 }
 
-/** Text as UTF-8, bytes as they are. */
+/** Encodes a string as UTF-8. Returns bytes unchanged. */
 export function bytesOf(text: string | Uint8Array): Uint8Array {
   return typeof text === 'string' ? encoder.encode(text) : text;
 }
 
-/** Only the fields of a digest, from an object that may have more. */
+/** Copies only the `VersionDigest` fields from an object that may have other fields. */
 export function digestOf(version: VersionDigest): VersionDigest {
   return {
     dot: { wallMs: version.dot.wallMs, counter: version.dot.counter, actor: version.dot.actor },
@@ -71,12 +71,12 @@ export function digestOf(version: VersionDigest): VersionDigest {
   };
 }
 
-/** The answer of a store that holds this record after a merge. */
+/** Returns the digest of the version that the store holds after merging the record, according to the merge's `result`. */
 export function heldAfter({ version }: StoredRecord, result: MergeResult): VersionDigest {
   return result.changed ? version : result.held;
 }
 
-/** Every entry of a scan, page by page. */
+/** Scans page by page, and returns all entries. */
 export async function scanAll(
   store: Pick<Store, 'scan'>,
   options: { readonly limit: number; readonly partition?: number },
@@ -91,7 +91,7 @@ export async function scanAll(
   return entries;
 }
 
-/** The sum of a store by its definition: over all records of its scan, except these. */
+/** Computes the expected range hash (`VersionSum`) from a scan of the store, excluding the keys of the records in `without`. */
 export async function sumOfScan(
   store: Pick<Store, 'scan'>,
   options: { readonly partition?: number; readonly without?: readonly StoredRecord[] } = {},
@@ -110,7 +110,7 @@ export async function sumOfScan(
   return sum.value();
 }
 
-/** The store's own sum over its whole own key space. */
+/** Returns the range hash that the store reports for the whole ring, which excludes hints. */
 export async function wholeSum(store: Store): Promise<VersionSum> {
   const sums = await store.sumRanges([wholeRing], Number.POSITIVE_INFINITY);
   return sums[0] ?? emptySum;
@@ -121,12 +121,12 @@ export const wholeRing: TokenRange = {
   last: { high: 0xffff_ffff, low: 0xffff_ffff },
 };
 
-/** A key as text, different for any two keys. */
+/** Returns the key in hex, so that distinct keys give distinct strings. */
 export function keyText(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('hex');
 }
 
-/** `count` different keys of 32 bytes with the same token. */
+/** Generates `count` distinct 32-byte keys with the same token. */
 export function collidingKeys(count: number): readonly Uint8Array[] {
   const keys: Uint8Array[] = [];
   for (let index = 0; index < count; index++) {
@@ -140,7 +140,7 @@ export function collidingKeys(count: number): readonly Uint8Array[] {
   return keys;
 }
 
-/** MurmurHash3's constants of each of the four lanes: two multipliers, two rotations, one addend. */
+/** The MurmurHash3 constants for each of its four lanes: two multipliers, two rotations and one addend. */
 const lanes = [
   { in: 0x239b961b, out: 0xab0e9789, wordRotation: 15, stateRotation: 19, addend: 0x561ccd1b },
   { in: 0xab0e9789, out: 0x38b34ae5, wordRotation: 16, stateRotation: 17, addend: 0x0bcaa747 },
@@ -148,7 +148,7 @@ const lanes = [
   { in: 0xa1e38b93, out: 0x239b961b, wordRotation: 18, stateRotation: 13, addend: 0x32ac3b17 },
 ] as const;
 
-/** The hash's state after one block of four words, from the zero state. */
+/** Returns the hash state after processing one block of four 32-bit words, starting from the all-zero state. */
 function stateAfter(words: readonly number[]): number[] {
   const state = [0, 0, 0, 0];
   for (const [lane, constants] of lanes.entries()) {
@@ -162,7 +162,7 @@ function stateAfter(words: readonly number[]): number[] {
   return state;
 }
 
-/** The block of four words that leads from `start` to the state of four zeros. */
+/** Computes the four-word block that takes the hash from the state `start` to the all-zero state. */
 function blockToZero(start: readonly number[]): number[] {
   const state = [...start];
   return lanes.map((constants, lane) => {
@@ -176,7 +176,7 @@ function blockToZero(start: readonly number[]): number[] {
   });
 }
 
-/** The inverse of an odd number modulo 2^32, by Newton's iteration: each step doubles the right bits. */
+/** The inverse of an odd number modulo 2^32, by Newton's iteration. Each step doubles the number of correct bits. */
 function inverseOf(odd: number): number {
   let inverse = odd;
   for (let step = 0; step < 5; step++) inverse = Math.imul(inverse, 2 - Math.imul(odd, inverse));
@@ -187,7 +187,7 @@ function rotateLeft(value: number, bits: number): number {
   return (value << bits) | (value >>> (32 - bits));
 }
 
-/** Fails unless the store holds just these versions of their keys. */
+/** Asserts that the store returns exactly these records for their keys. */
 export async function assertHeld(
   store: Pick<Store, 'get'>,
   ...records: readonly StoredRecord[]

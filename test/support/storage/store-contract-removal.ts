@@ -1,6 +1,6 @@
 /**
- * Store contract, removal: a record that the node does not own is deleted permanently once its owners have it, and no other record
- * is affected.
+ * Store contract tests for removal. A node removes a record that it does not own once the record's owners have a copy. The removal must be
+ * permanent and must not affect any other record.
  */
 
 import assert from 'node:assert/strict';
@@ -49,7 +49,7 @@ export function contractOfRemoval(withStore: WithStore): void {
     await store.merge(newer);
     await store.removeRecord(older);
     assert.equal(await held(store, newer), 1_600);
-    // The same holds for a write and a removal at the same time.
+    // The newer version also survives if the write and the removal are concurrent.
     const other = recordOf({ key: 'other', value: 'older', wallMs: 1_500 });
     await store.merge(other);
     const later = recordOf({ key: 'other', value: 'newer', wallMs: 1_600 });

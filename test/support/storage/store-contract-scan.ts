@@ -1,7 +1,7 @@
 /**
- * Store contract, scans: every key of the own key space exactly once, in token order, page by page.
+ * Store contract tests for scans: a paginated scan returns every key exactly once, in token order. Hints are excluded.
  *
- * Anti-entropy and handover rely on scans: a key that a scan skips is never repaired.
+ * Anti-entropy and partition handover rely on scans, so a key that a scan skips is never repaired.
  */
 
 import assert from 'node:assert/strict';

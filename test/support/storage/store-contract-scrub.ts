@@ -1,4 +1,4 @@
-/** Store contract, scrub: it reads every record again at a given rate, and can be stopped. */
+/** Store contract tests for scrubs: a scrub re-reads every record at a given rate, and can be cancelled. */
 
 import assert from 'node:assert/strict';
 
@@ -36,7 +36,7 @@ export function contractOfScrubs(withStore: WithStore): void {
   withStore('a stopped scrub finishes early and reports its progress', async (store) => {
     await fill(store);
     const stop = new AbortController();
-    // At this rate the first page alone would take an hour.
+    // At this rate, scrubbing just the first page of records would take an hour.
     const report = await store.scrub({
       bytesPerSecond: 1,
       signal: stop.signal,

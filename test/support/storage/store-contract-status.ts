@@ -1,4 +1,4 @@
-/** Store contract, status and close: the statistics for operators, and the behaviour of a closed store. */
+/** Store contract tests for the statistics in `status`, and for the behaviour of a store during and after `close`. */
 
 import assert from 'node:assert/strict';
 
@@ -50,7 +50,7 @@ export function contractOfStatus(withStore: WithStore): void {
       assert.ok(reopened.status().logEntries >= written);
       assert.equal(reopened.status().operations, 0);
       await reopened.merge(recordOf({ key: 'b' }));
-      // Peers remember the count, and refuse the node if its disk comes back with fewer entries.
+      // The count must never decrease: peers remember it, and reject a node that restarts with fewer log entries.
       const told = reopened.status().logEntries;
       assert.ok(told > written);
       await reopened.compactNow();

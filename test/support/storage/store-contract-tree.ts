@@ -1,8 +1,9 @@
 /**
- * Store contract, sums and ranges: anti-entropy compares replicas by sums and fetches ranges.
+ * Store contract tests for range hashes ("sums") and range reads. Anti-entropy compares replicas by their range hashes, and then fetches
+ * the ranges that differ.
  *
- * A wrong sum hides a difference for ever, or shows a difference that is never repaired. A version that a page skips never reaches
- * another replica.
+ * A wrong hash either hides a difference for ever, or reports a difference that can never be repaired. If pagination skips a version, that
+ * version never reaches the other replicas.
  */
 
 import assert from 'node:assert/strict';
@@ -26,7 +27,7 @@ import type { ListedVersion, Store } from '../../../src/storage/store.ts';
 
 const always = Number.POSITIVE_INFINITY;
 
-/** Versions with every kind of field and values from 0 bytes to 9 KB; some keys share a token. */
+/** Returns a mix of records, including tombstones, expiring values and keys that share a token. Value sizes range from 0 to 9 KB. */
 function variedRecords(): readonly StoredRecord[] {
   const plain = Array.from({ length: 120 }, (_, index) => `key ${index}`);
   return [...plain, ...collidingKeys(7)].map((key, index) =>
@@ -45,7 +46,7 @@ async function mergeAll(store: Store, records: readonly StoredRecord[]): Promise
   await Promise.all(records.map((record) => store.merge(record)));
 }
 
-/** The entry of a record in the store's lists. */
+/** Returns the entry that `listVersions` should return for a record. */
 function listedOf({ token, version }: StoredRecord): ListedVersion {
   const { dot, checksum, tombstone, expiresAtMs } = version;
   return {

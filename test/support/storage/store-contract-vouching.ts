@@ -1,8 +1,8 @@
 /**
- * Store contract, vouching: after any restart the store knows whether it may miss acknowledged writes, and
- * why.
+ * Store contract tests for data loss tracking. A store "vouches" for its data if it has lost no acknowledged write. After any restart, it
+ * must know whether it may be missing acknowledged writes, and why.
  *
- * A node that forgets its loss would answer "not found" for acknowledged writes.
+ * A node that forgot about a data loss would reply "not found" for acknowledged writes.
  */
 
 import assert from 'node:assert/strict';

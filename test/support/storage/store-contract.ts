@@ -1,6 +1,6 @@
 /**
- * The guarantees of every `Store`, as tests. Each topic has its own file in this folder, and each test gets a store on an empty
- * disk. Failing properties print their seed.
+ * The contract test suite that every `Store` must pass. Each topic has its own file in this folder, and each test gets a store on an empty
+ * disk. A failing property test prints its seed.
  */
 
 import { describe, test } from 'node:test';
@@ -22,7 +22,7 @@ import { contractOfStatus } from './store-contract-status.ts';
 import { contractOfTrees } from './store-contract-tree.ts';
 import type { WithStore } from './with-store.ts';
 
-/** Registers the whole suite under `name`, for stores with these settings. */
+/** Registers the whole suite under `name`. Every store is opened with `settings`. */
 export function storeContract(name: string, settings: TestOptions = {}): void {
   const withStore: WithStore = (title, body, options) => {
     test(title, async () => {

@@ -1,4 +1,4 @@
-/** Listings by prefix, and counts of disk reads, for the tests of the store. */
+/** Helpers for store tests that list keys by prefix and count disk reads. */
 
 import { treeRange, treeRoot } from '../../../src/core/tree/hash-tree.ts';
 import { compareTokens, type TokenRange } from '../../../src/core/ring/token.ts';
@@ -8,7 +8,7 @@ import { bytesOf } from './store-contract-records.ts';
 
 const decoder = new TextDecoder();
 
-/** Returns a function that returns the number of reads since its last call. */
+/** Starts counting disk reads. The returned function reports the number of reads since it was last called. */
 export function countReads(disk: SimDisk): () => number {
   let reads = 0;
   disk.beforeOperation = (operation) => void (reads += Number(operation === 'read'));
@@ -19,7 +19,7 @@ export function countReads(disk: SimDisk): () => number {
   };
 }
 
-/** The keys that the filter for a prefix lets pass in a store of 16 partitions, sorted. */
+/** Returns the sorted keys that `listFiltered` selects for a prefix. Assumes that the store has 16 partitions. */
 export async function keysUnder(store: Store, prefix: string, limit = 100): Promise<string[]> {
   const filter = { prefixes: [bytesOf(prefix)], hasTags: false, tokens: [] };
   const keys: string[] = [];
@@ -36,7 +36,7 @@ export async function keysUnder(store: Store, prefix: string, limit = 100): Prom
   }
 }
 
-/** The number of keys by branch. */
+/** Returns the number of keys in each branch (top-level key prefix, such as `cart/`). */
 export function branchesOf(store: Store, nowMs = 0): Record<string, number> {
   return Object.fromEntries(
     store.branches(nowMs).branches.map(({ name, keys }) => [decoder.decode(name), keys]),

@@ -1,7 +1,7 @@
 import type { Store } from '../../../src/storage/store.ts';
 import type { LogStoreHarness, TestOptions } from './log-store-harness-contract.ts';
 
-/** Runs the body of a contract test with a new store. */
+/** Registers a contract test whose body runs with a new store. */
 export type WithStore = (
   title: string,
   body: (store: Store, harness: LogStoreHarness) => Promise<void>,

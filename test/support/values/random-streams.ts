@@ -1,4 +1,4 @@
-/** Streams with groups, for property tests. */
+/** Generators of random Redis streams with consumer groups, for property tests. */
 
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
@@ -72,7 +72,7 @@ function streamOf(content: StreamContent): Stream {
   return stream;
 }
 
-/** Their groups and consumers came in the order of their names, as after an import. */
+/** Random streams whose groups and consumers were created in name order, as they are after an import. */
 export const streams: fc.Arbitrary<Stream> = streamContents.map((content) =>
   streamOf(contentOfStream(streamOf(content))),
 );
