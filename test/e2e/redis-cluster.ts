@@ -1,6 +1,6 @@
 /**
- * Clients in cluster mode as people install them: they spread their load over all nodes, and when one is killed they fail over
- * automatically, without a lost or an invented increment.
+ * Runs unmodified Redis Cluster client libraries against a real cluster. They must spread their load over all nodes, and fail over
+ * automatically when a node is killed, with no lost or phantom increments.
  */
 
 import assert from 'node:assert/strict';
@@ -14,7 +14,7 @@ import { numbered } from './load.ts';
 import { boundMs } from './wait-bound.ts';
 
 const host = '127.0.0.1';
-/** Between two increments of a counter: clients that never rest would take the CPU from the nodes. */
+/** The pause between increments of a counter. Without it, the clients would starve the nodes of CPU. */
 const pauseMs = 20;
 
 interface Client {
@@ -22,11 +22,11 @@ interface Client {
   readonly close: () => void;
 }
 
-/** One client's work on one counter. */
+/** The results of one client's increments of one counter. */
 interface Work {
   readonly key: string;
   acknowledged: number;
-  /** Each of these increments may have been applied. */
+  /** The errors of failed increments. Each of these increments may still have been applied. */
   readonly errors: unknown[];
 }
 
@@ -46,14 +46,14 @@ async function connectNodeRedis(ports: readonly number[]): Promise<Client> {
   return { increment: (key) => client.incr(key), close: () => client.destroy() };
 }
 
-/** The clients, each with the node that is killed under it. */
+/** The client libraries under test. `victim` is the node to kill while the client runs. */
 export const clusterClients = [
-  // It resends requests that were in flight to a dead node, so one increment of each counter may count twice.
+  // ioredis resends requests that were in flight to a dead node, so one increment of each counter may be applied twice.
   { name: 'ioredis', connect: connectIoredis, victim: 'n1', resends: 1 },
   { name: 'node-redis', connect: connectNodeRedis, victim: 'n2', resends: 0 },
 ] as const;
 
-/** Counts with a client while its victim is killed, and starts that again. */
+/** Increments counters through a client while its `victim` node is killed, checks the totals, and restarts the node. */
 export async function countThroughDeath(
   cluster: ThrowawayCluster,
   { name, connect, victim, resends }: (typeof clusterClients)[number],

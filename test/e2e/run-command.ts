@@ -1,4 +1,4 @@
-/** Runs `mini-dynamo` as a person would: its own process, its output and its exit code. */
+/** Runs `mini-dynamo` in a child process, as a user would, and captures its output and exit code. */
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,8 +11,8 @@ export const repositoryRoot = join(import.meta.dirname, '..', '..');
 export const mainPath = join(repositoryRoot, 'src', 'cli', 'main.ts');
 
 /**
- * A command that hangs is killed and fails its test; the demo, the longest, takes half a minute, and minutes on a busy
- * machine.
+ * The timeout after which a command is killed, which fails its test. The slowest command, the demo, takes half a minute, or several minutes
+ * on a busy machine.
  */
 const commandBoundMs = 600_000;
 
@@ -28,17 +28,17 @@ export interface RunningCommand {
   readonly result: Promise<CommandResult>;
 }
 
-/** Starts a command and hands back its process. */
+/** Starts a command, and returns its process and a promise of its result. */
 export function startCommand(
   commandArguments: readonly string[],
   options: {
     readonly cwd?: string;
     readonly input?: Uint8Array | string;
-    /** How long it may run; `commandBoundMs` by default. */
+    /** The timeout after which the command is killed; `commandBoundMs` by default. */
     readonly boundMs?: number;
-    /** Options of Node itself. */
+    /** Command-line options for Node.js itself. */
     readonly nodeOptions?: readonly string[];
-    /** The program of another release. */
+    /** The path of the entry script, for running another release. */
     readonly main?: string;
   } = {},
 ): RunningCommand {
@@ -62,7 +62,7 @@ export function startCommand(
   return { child, result };
 }
 
-/** Runs a command to its end. */
+/** Runs a command and waits for it to exit. */
 export function runCommand(
   commandArguments: readonly string[],
   options: { readonly cwd?: string; readonly input?: Uint8Array | string; readonly main?: string } = {},

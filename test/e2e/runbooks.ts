@@ -1,5 +1,5 @@
 /**
- * Runs the commands of the manual as they are written, in its own network. It needs root.
+ * Runs the commands in the operations manual verbatim, in an isolated network namespace. Requires root.
  *
  *   node test/e2e/runbooks.ts machines|pods PACKAGE.tgz
  */

@@ -1,4 +1,4 @@
-/** A node of a throwaway cluster in the foreground, so that a test sees how its process exits. */
+/** Runs a node of a throwaway cluster in the foreground, so that a test can observe how its process exits. */
 
 import { runningProcess } from '../../src/server/pid-file.ts';
 import type { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -12,7 +12,7 @@ export interface ServedNode {
   readonly ended: Promise<CommandResult>;
 }
 
-/** Starts `serve` for one node and waits until it answers; throws with its output when it exits first. */
+/** Starts `serve` for one node and waits until the node replies. If the process exits first, throws an error that includes its output. */
 export async function serveNode(
   cluster: ThrowawayCluster,
   id: string,

@@ -14,7 +14,7 @@ export type SmallDisk =
   | { readonly folder: string; readonly remove: () => Promise<void> }
   | { readonly folder: undefined; readonly problem: string };
 
-/** Mounts it; where that is forbidden, `problem` says why. */
+/** Mounts a tmpfs of the given size. If mounting is not permitted, `problem` gives the reason. */
 export async function mountSmallDisk(size: string): Promise<SmallDisk> {
   const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-disk-'));
   try {
@@ -25,7 +25,7 @@ export async function mountSmallDisk(size: string): Promise<SmallDisk> {
     return { folder: undefined, problem: `mounting a small tmpfs is not permitted here: ${reason}` };
   }
   const remove = async (): Promise<void> => {
-    // Lazily, because a node that a failed test left behind may still hold a file.
+    // Unmount lazily, because a node left running by a failed test may still have a file open.
     await run('umount', ['-l', folder]);
     await rm(folder, { recursive: true });
   };

@@ -1,4 +1,4 @@
-/** A region of one real node. The simulator tests regions of several nodes. */
+/** Creates a region that consists of one real node. Multi-node regions are tested in the simulator. */
 
 import assert from 'node:assert/strict';
 
@@ -13,13 +13,13 @@ export async function regionOf(id: string): Promise<ThrowawayCluster> {
   return ThrowawayCluster.create({ nodes: 1, settings });
 }
 
-/** What a command prints about a region. */
+/** Runs a CLI command against a region and returns its output, or its exit code and standard error if it fails. */
 export async function asks(region: ThrowawayCluster, ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await runCommand([...words, '--config', region.local.configPath]);
   return code === 0 ? stdout : `exit code ${code}: ${stderr}`;
 }
 
-/** From now on `us` follows `eu`. */
+/** Adds `us` as a region that replicates from `eu`. */
 export async function meet(eu: ThrowawayCluster, us: ThrowawayCluster): Promise<void> {
   const [node] = us.nodes;
   assert.ok(node !== undefined);

@@ -1,5 +1,5 @@
 /**
- * Searches a model from the command line, and exits 1 if a guarantee fails although all rules hold.
+ * Runs the model checker from the command line. Exits with code 1 if a guarantee is violated with all protocol rules in place.
  *
  *   node test/model/check.ts                                     the configurations of the test, with their numbers of states
  *   node test/model/check.ts 3 consensus DEL+hint+round EXPIRE+round INCR+fast      a custom configuration (configurations.ts)

@@ -1,14 +1,15 @@
 /**
- * The configurations that the test searches completely, in the notation that `check.ts` takes for larger configurations.
+ * The model configurations that the test searches exhaustively. `check.ts` accepts larger configurations in the same notation.
  *
- * A register: the number of replicas, what they hold at first (`nothing`, `plain` or `consensus`), any of `crashes`, `evicts`,
- * `sharesHintSlot` and `forgetsHistory`, and the clients. A client is a command with what it may do:
+ * A register (single-key) configuration lists the number of replicas, their initial version (`nothing`, `plain` for a last-write-wins
+ * write, or `consensus`), any of the flags `crashes`, `evicts`, `sharesHintSlot` and `forgetsHistory`, and the clients. Each client is a
+ * command followed by options:
  *
- *   +round  run one prepared round; twice for a retry
+ *   +round  run one full Paxos round; repeat the option to allow a retry
  *   +fast   begin on the fast path
- *   +hint   leave a hint, whose holder may run one round; twice for two
+ *   +hint   store a hint, whose holder may run one round; repeat the option to allow two rounds
  *
- * Transactions: for each client the keys that it reads, a colon, and the subset that it writes.
+ * A transaction configuration lists, for each client, the keys that it reads, a colon, and the subset of those keys that it writes.
  */
 
 import { registerModel } from './register-model.ts';
@@ -54,7 +55,7 @@ export const transactions = {
 export type RegisterName = keyof typeof registers;
 export type TransactionName = keyof typeof transactions;
 
-/** Searches a configuration of either kind with all rules. */
+/** Model-checks a register or transaction configuration with all protocol rules in place. */
 export function searchConfiguration(text: string): SearchResult {
   return text.includes(':')
     ? search(transactionModel(parseTransactions(text)))
@@ -64,7 +65,7 @@ export function searchConfiguration(text: string): SearchResult {
 const initials = ['nothing', 'plain', 'consensus'] as const;
 const flags = ['crashes', 'evicts', 'sharesHintSlot', 'forgetsHistory'] as const;
 
-/** Throws if the text is no configuration of a register. */
+/** Parses a register configuration. Throws if the text is invalid. */
 export function parseRegister(text: string): Configuration {
   const [replicas = '', first, ...words] = text.split(' ');
   const initial = initials.find((each) => each === first);
@@ -74,7 +75,7 @@ export function parseRegister(text: string): Configuration {
   const clients = words.filter((word) => !set.some((flag) => flag === word)).map(parseClient);
   if (clients.length + clients.filter(({ holderRounds }) => holderRounds !== undefined).length > actorsMax)
     throw new Error(`a configuration has at most ${actorsMax} clients and hints`);
-  // The model does not cover what a read shows while a cutoff spreads.
+  // The model does not cover reads while replicas have different eviction cutoffs.
   if (set.includes('evicts') && clients.some(({ command }) => command === 'GET'))
     throw new Error('GET is not modelled together with eviction');
   return {
@@ -95,7 +96,7 @@ function parseClient(word: string): Client {
   return count('hint') === 0 ? client : { ...client, holderRounds: count('hint') };
 }
 
-/** Throws if the text is no configuration of transactions. */
+/** Parses a transaction configuration. Throws if the text is invalid. */
 export function parseTransactions(text: string): readonly TransactionClient[] {
   const keysIn = (names: string): TransactionClient['reads'] =>
     ([0, 1] as const).filter((key) => names.includes('xy'.charAt(key)));

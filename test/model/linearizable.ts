@@ -1,18 +1,20 @@
-/** Linearizability (Herlihy and Wing 1990) of the few operations in one state of a model, by trying every order. */
+/** Checks the few operations in one model state for linearizability (Herlihy and Wing 1990), by trying every order. */
 
-/** Sets of operations are bit masks of their positions. */
+/** A client operation. A set of operations is represented as a bit mask of their indexes. */
 export interface Operation {
-  /** The operations that were answered before this one began. */
+  /** The operations that completed before this operation began. */
   readonly after: number;
-  /** An operation without an answer takes effect once or never. */
+  /** Whether the client received a reply. An operation without a reply takes effect at most once. */
   readonly isAnswered: boolean;
-  /** Last write wins: if one of these takes effect, this operation need not. */
+  /** The writes that supersede this operation under last-write-wins. If any of them takes effect, this operation may be omitted. */
   readonly yieldsTo?: number;
-  /** The next value; undefined if the operation's answer contradicts this value. */
+  /** Returns the value after the operation, or undefined if the operation's reply is inconsistent with the input `value`. */
   readonly apply: (value: string) => string | undefined;
 }
 
-/** Whether some order of the operations leads from the first value to the last. Undefined stands for an operation that has not begun. */
+/**
+ * Whether some valid order of the operations turns the value `first` into `last`. An undefined entry is an operation that has not begun.
+ */
 export function isLinearizable(
   operations: readonly (Operation | undefined)[],
   { first, last }: { readonly first: string; readonly last: string },
@@ -31,7 +33,7 @@ export function isLinearizable(
   return extend(first, 0, 0);
 }
 
-/** The mask of the items that satisfy a condition. */
+/** Returns a bit mask of the indexes of the items that satisfy `isIn`. */
 export function maskOf<Item>(items: readonly Item[], isIn: (item: Item) => boolean): number {
   return items.reduce((mask, item, at) => (isIn(item) ? mask | (1 << at) : mask), 0);
 }

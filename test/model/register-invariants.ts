@@ -1,9 +1,8 @@
 /**
- * The guarantees of docs/internals/consensus.md, checked in every state of the register model.
+ * The guarantees G1 to G4 of docs/internals/consensus.md, checked in every state of the register model.
  *
- * They are stated in terms of what clients see. In any state, a new round could run alone at any
- * prepare quorum, and would return the highest
- * version there. So that version must be consistent with all replies so far.
+ * They are stated in terms of what clients see. In any state, a new Paxos round could run uncontended on any prepare quorum, and would
+ * return the highest version in that quorum. So that version must be consistent with all replies so far.
  */
 
 import { isLinearizable, maskOf, type Operation } from './linearizable.ts';
@@ -28,7 +27,7 @@ export function invariantsOf(
       );
       if (checked.includes(base)) continue;
       checked.push(base);
-      // The absence of a key stands for every write up to the cutoff.
+      // An absent key is treated as having superseded every write up to the eviction cutoff.
       const found = base?.value
         ? base
         : { value: '', changedAt: Math.max(base?.changedAt ?? 0, state.cutoffMs), valueChangedAt: 0 };
@@ -54,8 +53,8 @@ function baseAt(quorum: readonly Replica[], rules: Rules): Version | undefined {
 }
 
 /**
- * G1. A write that only its hint has acknowledged counts as unanswered. Once there is a cutoff, an
- * eviction may occur at any point in the order.
+ * Checks G1: linearizability. A write that was acknowledged only because of its hint is treated as having no reply. Once an eviction cutoff
+ * is set, an eviction may occur at any point in the order.
  */
 function wrongOrder(
   { actors, cutoffMs }: State,
@@ -90,7 +89,10 @@ export function valueAfter({ name, command }: Pick<Actor, 'name' | 'command'>, v
   return command === 'INCR' || (command === 'EXPIRE' && value !== '') ? value + name : value;
 }
 
-/** G2 and G3. They hold once the write's hint is gone, and with it every hint that has taken its slot. */
+/**
+ * Checks G2 and G3: an acknowledged write is not lost. They apply only once the write's hint has been deleted, along with any later hint
+ * that replaced it.
+ */
 function lostWrite(
   { actors }: State,
   found: Found,
@@ -104,7 +106,7 @@ function lostWrite(
     if (later.some(({ holdsHint }) => holdsHint)) continue;
     if (found.changedAt < write.wallMs)
       return `The acknowledged ${command} of ${name} is lost to an earlier write (G2).`;
-    // A later write that has replaced the hint of a DEL may itself lose to an EXPIRE.
+    // If a later SET has replaced the DEL's hint, G3 does not apply, because that SET may itself lose to an EXPIRE.
     const isReplaced = later.some((other) => other.write !== write && other.command === 'SET');
     if (command === 'DEL' && !isReplaced && found.value !== '' && found.valueChangedAt < write.wallMs)
       return `The acknowledged DEL of ${name} is lost to an EXPIRE (G3).`;
@@ -112,7 +114,7 @@ function lostWrite(
   return undefined;
 }
 
-/** G4. */
+/** Checks G4: once a client has seen a write, no write with an earlier timestamp replaces it. */
 function undoneWrite({ shownAt }: State, found: Found): string | undefined {
   return found.changedAt < shownAt
     ? 'An earlier write has replaced one that a client has seen (G4).'

@@ -1,14 +1,16 @@
 /**
- * The register model: one key under Paxos, the fast path, plain writes, hints, reads, repair and eviction (docs/internals/consensus.md).
+ * The register model: a single key with Paxos, the fast path, plain (last-write-wins) writes, hints, reads, repair and cache eviction. See
+ * docs/internals/consensus.md. An actor is the coordinator of a client's command, or the holder of a hint.
  *
- * A step (state transition) is one message at one replica, with its reply. No step is ever forced, so
- * every message may be lost and every actor may die
- * or time out anywhere. These reductions keep the search small, and hide no violation:
+ * A step (state transition) delivers one message to one replica, and delivers the reply. Every step is optional, so any message may be
+ * lost, and any actor may crash or time out at any point. The following reductions keep the state space small without hiding violations:
  *
- * - A refusal is no step: it changes nothing, and an actor may continue as if it had been refused.
- * - A promise whose reply is lost is left out, since a higher promise only makes a replica refuse more.
- * - A command begins with its first delivered message, and is answered with its last: the shortest interval is the strictest.
- * - A hint is stored when its write begins, and deleted as soon as that is allowed. Its holder may run its round anyway.
+ * - Refusals are not modelled as steps. They change no state, and an actor can always continue as if it had been refused.
+ * - A promise whose reply is lost is omitted, since a higher promise only makes a replica refuse more requests.
+ * - A command begins when its first message is delivered, and completes with its last message. This is the shortest possible interval, so
+ *   it gives the strictest linearizability check.
+ * - A hint is stored when its write begins, and deleted as soon as that is allowed. The holder may still run its Paxos round after the
+ *   deletion.
  */
 
 import type { Dot } from '../../src/core/record/dot.ts';
@@ -139,7 +141,10 @@ class Steps {
     else if (phase !== 'done' && rounds > 0) this.#beginRound(who, to);
   }
 
-  /** One draft for each position that the actor's next timestamp can have among all timestamps. An actor's own timestamps increase. */
+  /**
+   * Issues the actor's next timestamp. Returns one draft state for each position that the timestamp can have among the existing timestamps.
+   * An actor's own timestamps always increase.
+   */
   #mint(who: number, aboveMs: number): readonly { readonly draft: Draft; readonly ballot: Dot }[] {
     const { times, cutoffMs, actors } = this.#state;
     const actor = at(actors, who);
@@ -187,7 +192,7 @@ class Steps {
     return held !== undefined && (known === undefined || this.#rules.isHigher(held, known)) ? held : known;
   }
 
-  /** The proposer has a quorum of promises, and decides what to write. */
+  /** Decides which version to write, once the proposer has a quorum of promises. */
   #propose(draft: Draft, who: number, round: Round): void {
     const rules = this.#rules;
     const actor = at(draft.actors, who);
@@ -225,7 +230,7 @@ class Steps {
     const seen = base?.value ?? '';
     const value = valueAfter(actor, seen);
     const isRewrite = actor.command === 'REWRITE';
-    // An update that changes nothing is confirmed by a read instead, which is `GET` here.
+    // An update that changes nothing is confirmed by a read instead of a write. `GET` models that read.
     const isWritten = isRewrite ? rules.mayRewriteFast(base) : value !== seen;
     if (!isWritten || !rules.mayProposeFast(replica, base)) return;
     for (const { draft, ballot } of this.#mint(who, Math.max(base?.wallMs ?? 0, replica.lostPromisesMs))) {
@@ -275,9 +280,9 @@ class Steps {
     const { actors } = this.#state;
     const actor = at(actors, who);
     const holder = actors.findIndex(({ holdsFor }) => holdsFor === who);
-    // The first step is the same for each replica.
+    // The first step does not depend on the target replica, so generate it only once.
     if (to > 0) return;
-    // If the initial version is plain, a write below it would simply lose.
+    // If the initial version is a plain write, skip timestamps below it: a write with such a timestamp would simply lose.
     const aboveMs = this.#configuration.initial === 'plain' ? firstTime : 0;
     for (const { draft, ballot } of this.#mint(who, aboveMs)) {
       const write = plainVersion(ballot.wallMs, valueAfter(actor, ''));
@@ -291,7 +296,7 @@ class Steps {
     }
   }
 
-  /** The coordinator's message, or the holder's replay. */
+  /** Delivers a plain write, either sent by its coordinator or replayed from a hint. */
   #deliverPlainWrite({ version, sender: who }: Message, to: number): void {
     const { replicas, actors } = this.#state;
     const replica = at(replicas, to);
@@ -321,7 +326,7 @@ class Steps {
     this.#steps.push(draft.step());
   }
 
-  /** Read repair, anti-entropy, or the hint of a consensus version. */
+  /** Delivers a version by read repair, by anti-entropy, or from the hint of a consensus version. */
   #repair(version: Version, to: number): void {
     const replica = at(this.#state.replicas, to);
     if (version.wallMs <= Math.max(replica.held?.wallMs ?? 0, replica.cutoffMs)) return;
@@ -330,7 +335,7 @@ class Steps {
     this.#steps.push(draft.say((show) => `repair brings ${show.version(version)} to R${to + 1}`).step());
   }
 
-  /** A quorum read, which is answered once a quorum holds the highest version that it has seen. */
+  /** One step of a quorum read. The read completes once a quorum stores the highest version that the read has seen. */
   #read(who: number, to: number): void {
     const replica = at(this.#state.replicas, to);
     const { base: known, name } = at(this.#state.actors, who);
@@ -356,7 +361,7 @@ class Steps {
     this.#steps.push(draft.step());
   }
 
-  /** A crash matters only to a promise in memory, and to the proposers on that replica. */
+  /** Crashes a replica. This loses its in-memory promise and stops the fast-path proposers that run on it; nothing else is affected. */
   #crash(to: number): void {
     const { promised, promisedOnDisk, hosts } = at(this.#state.replicas, to);
     if (promised === undefined || promised === promisedOnDisk) return;
@@ -365,7 +370,7 @@ class Steps {
     this.#steps.push(draft.say(() => `R${to + 1} crashes, and loses its promise`).step());
   }
 
-  /** A replica learns the cutoff. That lies seconds in the past, so requests from before it have timed out. */
+  /** A replica learns the eviction cutoff. The cutoff is several seconds in the past, so requests that began before it have timed out. */
   #evict(to: number): void {
     const { replicas, times, cutoffMs: known, actors } = this.#state;
     const { held, cutoffMs: own } = at(replicas, to);
@@ -386,7 +391,7 @@ class Steps {
     }
   }
 
-  /** Only without its rule: the hint of a chosen version takes the slot of a plain hint. */
+  /** Lets the hint of a consensus version replace the hint of a plain write. Runs only if `keepsHintOverConsensusHint` is disabled. */
   #replaceHints(): void {
     for (const [who, { holdsHint, write }] of this.#state.actors.entries()) {
       const later = this.#state.messages.find(

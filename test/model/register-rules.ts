@@ -1,6 +1,6 @@
 /**
  * The rules of docs/internals/consensus.md as the register model uses them. The acceptor, the quorum sizes, histories and new versions
- * (versions.ts) are the product's own code. A test removes a rule by replacing one member (removed-rules.ts).
+ * (versions.ts) use the production code. A test removes a rule by overriding one member of `rules` (removed-rules.ts).
  */
 
 import * as acceptor from '../../src/core/consensus/acceptor.ts';
@@ -12,7 +12,7 @@ import { adopt, rewrite, update, type Round, type Version } from './versions.ts'
 export interface Quorums {
   readonly prepare: number;
   readonly accept: number;
-  /** The replicas that must take a plain write to meet every prepare quorum. */
+  /** The number of replicas that must store a plain (last-write-wins) write so that they overlap every prepare quorum. */
   readonly plain: number;
   readonly read: number;
 }
@@ -26,7 +26,7 @@ export const rules = {
   judgeWriteBack: acceptor.judgeWriteBack,
   mayProposeFast: acceptor.mayProposeFast,
 
-  /** With R and W a majority, as by default. */
+  /** The quorum sizes for `n` replicas when R and W are majorities, which is the default. */
   quorums(n: number): Quorums {
     const majority = Math.floor(n / 2) + 1;
     const quorum = { n, r: majority, w: majority };
@@ -56,7 +56,7 @@ export const rules = {
   hintsBeforeAcknowledging: true,
   keepsHintUntilAccepted: true,
   keepsHintOverConsensusHint: true,
-  /** The holder's ballot is above the timestamp of its hint. */
+  /** A hint's holder uses a ballot above the hint's timestamp. */
   observesHint: true,
 };
 

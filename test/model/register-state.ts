@@ -1,5 +1,6 @@
 /**
- * The state of the register model: one key, its replicas, the versions on the network, and a few actors.
+ * The state of the register model: one key, its replicas, the versions in flight, and a few actors (coordinators and hint holders). A plain
+ * write is a last-write-wins write that bypasses Paxos.
  *
  * Everything that refers to a replica is stored in that replica, so the fingerprint can ignore replica order (symmetry reduction).
  */
@@ -11,33 +12,33 @@ import { cutoffName, endOfTime, firstTime, nameOf } from './timestamps.ts';
 import type { Version } from './versions.ts';
 
 /**
- * `INCR` and `EXPIRE` append their client's name to the value, so a value shows what was applied. `REWRITE` is a round that changes
- * nothing: a failed condition, a recovery, or the renewal of a cached value.
+ * A client's command. `INCR` and `EXPIRE` append the client's name to the value, so the value shows which commands were applied. `REWRITE`
+ * is a Paxos round that leaves the value unchanged: a failed conditional write, a recovery, or the renewal of a cached value.
  */
 export type Command = 'SET' | 'DEL' | 'INCR' | 'EXPIRE' | 'REWRITE' | 'GET';
 
 export interface Client {
   readonly command: Command;
-  /** The prepared rounds that the client may run: first tries, retries, or rounds that finish a refused plain write. */
+  /** The number of full Paxos rounds that the client may run: first attempts, retries, or rounds that complete a refused plain write. */
   readonly rounds: number;
   /** The client starts on the fast path, at any replica. */
   readonly isFast?: boolean;
-  /** The plain write is hinted, and the hint's holder may run this many rounds. */
+  /** If set, a hint is stored for the client's plain write, and the hint's holder may run this many rounds. */
   readonly holderRounds?: number;
 }
 
 export interface Configuration {
   readonly replicas: number;
-  /** What every replica holds at first. */
+  /** The kind of version that every replica stores initially. */
   readonly initial: 'nothing' | 'plain' | 'consensus';
   readonly clients: readonly Client[];
-  /** A replica may crash while it has a promise in memory. Actors may die anywhere, in every configuration. */
+  /** Whether a replica may crash and lose an in-memory promise. Actors may crash at any point, regardless of this flag. */
   readonly crashes?: boolean;
-  /** The key is in a cache whose cutoff rises once. */
+  /** Whether the key is in a cache. The cache's eviction cutoff advances once. */
   readonly evicts?: boolean;
-  /** All hints are for one target at one holder, so they share a slot. */
+  /** Whether all hints have the same holder and target replica, so that a later hint replaces an earlier one. */
   readonly sharesHintSlot?: boolean;
-  /** Versions have no space for ancestors, as if many updates lay between any two of them. */
+  /** Whether versions omit their ancestors, as if many updates had occurred between any two versions. */
   readonly forgetsHistory?: boolean;
 }
 
@@ -45,13 +46,13 @@ export interface Replica extends AcceptorState {
   readonly held: Version | undefined;
   /** The promise that survives a crash. `promised` is higher while a fast-path promise is in memory. */
   readonly promisedOnDisk: Dot | undefined;
-  /** This field and the next three are bit masks of actors. Actors whose current prepare, accept or read this replica has granted. */
+  /** The actors whose current prepare, accept or read this replica has granted. This field and the next three are bit masks. */
   readonly granted: number;
-  /** Actors whose plain write this replica has taken, or whose read result it holds. */
+  /** The actors whose plain write this replica has accepted, or whose read result it stores. */
   readonly took: number;
-  /** Actors whose plain write this replica has refused as below its cutoff. */
+  /** The actors whose plain write this replica has refused for being below its eviction cutoff. */
   readonly evicted: number;
-  /** Actors that took the fast path from this replica. */
+  /** The actors that ran the fast path with this replica as the proposer. */
   readonly hosts: number;
 }
 
@@ -62,11 +63,11 @@ export interface Message {
   readonly path: 'plain' | 'accept' | 'fast';
   readonly version: Version;
   readonly sender: number;
-  /** Some replica has stored it. From then on repair may carry it too. */
+  /** Whether any replica has stored the version. If so, repair may also deliver it. */
   readonly wasStored: boolean;
 }
 
-/** A version that a client has proposed, and its answer if that version takes effect. */
+/** A version that a client has proposed, and the reply that the client receives if that version takes effect. */
 export interface Attempt {
   readonly dot: Dot;
   readonly answer: string;
@@ -75,36 +76,39 @@ export interface Attempt {
 /** The coordinator of a client's command, or the holder of a hint. */
 export interface Actor extends Client {
   readonly name: string;
-  /** For a hint's holder, the position of the writer. */
+  /** For a hint's holder, the index of the actor that issued the write. */
   readonly holdsFor: number | undefined;
   readonly phase: 'idle' | 'plain' | 'read' | 'prepare' | 'accept' | 'fast' | 'done';
   /** The actor's latest timestamp. */
   readonly ballot: Dot | undefined;
-  /** The highest version and cutoff in the replies so far. */
+  /** The highest version in the replies so far. `cutoffMs` is the highest eviction cutoff in those replies. */
   readonly base: Version | undefined;
   readonly cutoffMs: number;
   readonly attempts: readonly Attempt[];
-  /** The answer once the current accept succeeds; undefined for `unknown`. */
+  /** The reply to send once the current accept phase succeeds; undefined if the outcome is unknown. */
   readonly outcome: string | undefined;
-  /** The plain write that it coordinates, or whose hint it was given. */
+  /** The plain write that this actor coordinates, or for which it was given a hint. */
   readonly write: Version | undefined;
   readonly holdsHint: boolean;
   /** See `Operation.after`. Undefined until the command begins. */
   readonly after: number | undefined;
-  /** The value that an update or a read saw. A plain write has '' once a quorum or a round has taken it. */
+  /**
+   * The client's reply: the value that an update or read saw. For a plain write, it is '' once a quorum has stored the write or a Paxos
+   * round has applied it.
+   */
   readonly answer: string | undefined;
-  /** Whether a plain write was acknowledged, possibly by its hint alone. */
+  /** Whether the plain write was acknowledged to the client, possibly only because its hint was stored. */
   readonly isAcknowledged: boolean;
 }
 
 export interface State {
   readonly replicas: readonly Replica[];
   readonly actors: readonly Actor[];
-  /** In the order of their timestamps. */
+  /** All versions sent so far, in timestamp order. */
   readonly messages: readonly Message[];
   /** All timestamps, in order. */
   readonly times: readonly number[];
-  /** The cache's cutoff, which replicas learn one by one; 0 before it is set. */
+  /** The cache's eviction cutoff, which replicas learn one by one; 0 until it is set. */
   readonly cutoffMs: number;
   /** The highest `changedAt` of any version returned to a client so far. */
   readonly shownAt: number;
@@ -112,12 +116,12 @@ export interface State {
 
 const phaseNumbers = { idle: 0, plain: 1, read: 2, prepare: 3, accept: 4, fast: 5, done: 6 } as const;
 
-/** Leaves out what has no effect any more: versions that no replica would store, and timestamps that nothing refers to. */
+/** Hashes a state. Omits the parts that can no longer have an effect: versions that no replica would store, and unreferenced timestamps. */
 export function fingerprint({ replicas, actors, messages, times, shownAt }: State): number {
   const hash = new Fingerprint().add(nameOf(shownAt));
   let inUse = (1 << nameOf(shownAt)) | (1 << nameOf(firstTime)) | (1 << cutoffName);
   let lowestMs = endOfTime;
-  // A sum does not depend on the order of the replicas.
+  // Add up the replicas' hashes, so that the result does not depend on replica order.
   let low = 0;
   let high = 0;
   for (const {

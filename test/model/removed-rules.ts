@@ -1,7 +1,6 @@
 /**
- * Each rule of docs/internals/consensus.md removed or weakened, with the configuration in which
- * that breaks a guarantee. A rule of the product
- * is removed by hiding the state that the rule checks from its function.
+ * Mutants of the protocol. Each removes or weakens one rule of docs/internals/consensus.md, and names a configuration in which a guarantee
+ * then fails. To remove a rule that production code implements, the mutant calls that code with the relevant acceptor state hidden.
  */
 
 import {
@@ -19,7 +18,7 @@ import { dotAt } from './timestamps.ts';
 import { transactionModel, type TransactionRule } from './transaction-model.ts';
 import { withHistory, type Version } from './versions.ts';
 
-/** `fault` begins with the id of the rule. */
+/** One removed rule, and the configuration (`in`) that exposes the resulting bug. `fault` begins with the rule's id. */
 export type Removal =
   | { readonly fault: string; readonly in: RegisterName; readonly replaced: Partial<Rules> }
   | { readonly fault: string; readonly in: TransactionName; readonly removed: TransactionRule };
@@ -40,12 +39,12 @@ function smaller(quorum: keyof Quorums): Partial<Rules> {
   return { quorums: (n) => ({ ...rules.quorums(n), [quorum]: rules.quorums(n)[quorum] - 1 }) };
 }
 
-/** The version as if it had been written at this time. */
+/** Returns a copy of the version whose recorded write time is `writtenMs`. */
 function writtenAt<Found extends Version | undefined>(version: Found, writtenMs: number): Found | Version {
   return version && withHistory(version, { written: dotAt(writtenMs), valueWritten: undefined });
 }
 
-/** Searches the configuration of a removal without its rule. */
+/** Model-checks the removal's configuration with the rule removed. */
 export function searchWithout(removal: Removal): SearchResult {
   return 'replaced' in removal
     ? search(registerModel(parseRegister(registers[removal.in]), removal.replaced))

@@ -1,33 +1,35 @@
 /**
- * An explicit-state model checker: a breadth-first search of every reachable state, so the first violation has a shortest trace.
+ * An explicit-state model checker: a breadth-first search of every reachable state, so the first violation found has the shortest possible
+ * trace.
  *
- * Like TLC, it remembers a state by a fingerprint. With 53 bits, the chance that two of a million states collide is below 1 in 10,000.
+ * Like TLC, it stores only a fingerprint of each visited state. With 53 bits, the chance that two of a million states collide is below 1 in
+ * 10,000.
  */
 
 export interface Model<State> {
   readonly initial: State;
-  /** Every step that is enabled in a state, always in the same order. */
+  /** Returns every transition that is enabled in a state, always in the same order. */
   steps(state: State): readonly Step<State>[];
-  /** Equal for states that behave alike. */
+  /** Hashes a state. Equivalent states have the same fingerprint. */
   fingerprint(state: State): number;
-  /** The invariant that a state violates, as a sentence. */
+  /** Describes the invariant that a state violates; undefined if all invariants hold. */
   violation(state: State): string | undefined;
 }
 
 export interface Step<State> {
   readonly next: State;
-  /** One line of a counter-example whose final state is `last`. */
+  /** Formats this step as one line of a counter-example whose final state is `last`. */
   readonly describe: (last: State) => string;
 }
 
 export interface SearchResult {
-  /** Distinct states visited: all reachable ones, unless there is a counter-example. */
+  /** The number of distinct states visited. This covers all reachable states, unless a counter-example ended the search. */
   readonly states: number;
-  /** Numbered steps, then the violation. */
+  /** The numbered steps that lead to a violation, followed by the violation; undefined if there is no violation. */
   readonly counterExample: string | undefined;
 }
 
-/** The steps from the initial state, last first, each by its position in `Model.steps`. */
+/** A trace as a linked list, from the latest step back to the initial state. `position` is the step's index in `Model.steps`. */
 interface Path {
   readonly position: number;
   readonly before: Path | undefined;
@@ -87,18 +89,18 @@ export class Fingerprint {
     return this.add(text.length);
   }
 
-  /** Never 0. */
+  /** The 53-bit hash. It is never 0, because 0 marks an empty slot in `FingerprintSet`. */
   get value(): number {
     return (this.high >>> 11) * 2 ** 32 + (this.low >>> 0) || 1;
   }
 }
 
-/** Open addressing in a typed array: a `Set` holds at most 2^24 entries, each a heap number. */
+/** An open-addressing hash set in a typed array. A built-in `Set` holds at most 2^24 entries, and would allocate each on the heap. */
 class FingerprintSet {
   size = 0;
   #slots = new Float64Array(1024);
 
-  /** False if the fingerprint was there already. */
+  /** Returns false if the fingerprint was already in the set. */
   add(fingerprint: number): boolean {
     if (!insert(this.#slots, fingerprint)) return false;
     if (++this.size * 2 > this.#slots.length) {

@@ -1,4 +1,4 @@
-/** Builds the next state of the register model, with the line that a counter-example shows for the step. */
+/** Builds the next state of the register model, and the line that describes the transition in a counter-example. */
 
 import type { Dot } from '../../src/core/record/dot.ts';
 import { maskOf } from './linearizable.ts';
@@ -78,7 +78,9 @@ export class Draft implements State {
     return this.say((show) => `${name} sends ${show.version(version)}`);
   }
 
-  /** The higher version wins, and clears promises up to its ballot. */
+  /**
+   * Stores a version on a replica if it is above the stored version and the eviction cutoff. Clears promises up to the version's ballot.
+   */
   store(to: number, version: Version): this {
     const { held, promised, promisedOnDisk, cutoffMs } = at(this.replicas, to);
     if (version.wallMs <= Math.max(held?.wallMs ?? 0, cutoffMs)) return this;
@@ -98,7 +100,7 @@ export class Draft implements State {
     return this.setActor(who, { phase: 'done' }).forget('granted', who);
   }
 
-  /** Answers a client, with `unknown` if there is no value. */
+  /** Replies to a client. If `answer` is undefined, the reply is `unknown`. */
   answer(who: number, answer: string | undefined, version: Version | undefined): void {
     const { name, write } = at(this.actors, who);
     this.end(who).setActor(who, { answer });
@@ -123,7 +125,7 @@ export class Draft implements State {
       if (write !== undefined && write.wallMs < latestMs) this.deleteHint(who);
   }
 
-  /** The step so far, for an actor that times out and may retry. The draft remains usable. */
+  /** Returns the transition built so far, but with the reply lost, so that the actor times out and may retry. The draft remains usable. */
   stepWithoutReply(): Step<State> {
     const copy = new Draft(this);
     copy.#phrases = [...this.#phrases, () => 'the reply is lost'];
@@ -131,7 +133,7 @@ export class Draft implements State {
   }
 
   step(): Step<State> {
-    // Which replicas took a plain write matters only while its coordinator or its hint waits for a quorum.
+    // Forget which replicas stored a plain write once neither its coordinator nor its hint's holder is waiting for a quorum.
     this.actors.forEach(({ phase, write, holdsFor }, who) => {
       if (write === undefined || holdsFor !== undefined || phase === 'plain') return;
       if (!this.actors.some((other) => other.holdsFor === who && other.holdsHint))
@@ -144,7 +146,7 @@ export class Draft implements State {
   }
 }
 
-/** Writes timestamps as their ranks in the last state of a counter-example: t1, t2 and so on. */
+/** Formats timestamps as t1, t2 and so on, by their rank in the last state of a counter-example. */
 class Show {
   readonly #times: readonly number[];
 

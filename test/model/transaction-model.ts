@@ -1,10 +1,11 @@
 /**
- * Transactions over two keys, x and y (docs/internals/consensus.md, "Transactions").
+ * A model of transactions over two keys, x and y. The rules T1 to T7 are in docs/internals/consensus.md, under "Transactions".
  *
- * The register model shows that a key is linearizable. So here a key is one cell, where a prepare is a read, and an accept succeeds
- * if no other accept has since that read. Transaction records change atomically. A coordinator may give up or crash at any step.
+ * The register model shows that each key is linearizable, so this model treats a key as one atomic register (`Cell`). A prepare is a read,
+ * and an accept succeeds only if no other accept has succeeded since that read. Transaction records change atomically. A coordinator may
+ * give up or crash at any step.
  *
- * The invariant is strict serializability: one order of whole transactions explains every answer and the present values.
+ * The invariant is strict serializability: some serial order of the transactions must explain every reply and the current values.
  */
 
 import { isLinearizable, maskOf, type Operation } from './linearizable.ts';
@@ -15,10 +16,10 @@ export type TransactionRule = 'T1' | 'T2' | 'T3' | 'T4' | 'T5' | 'T6 abort' | 'T
 type Key = 0 | 1;
 const keyNames = ['x', 'y'] as const;
 
-/** An update appends its name to the keys that it writes. Every client is answered with the values that it has read. */
+/** A client's transaction. It appends the client's name to the value of each key that it writes, and returns the values that it read. */
 export interface TransactionClient {
   readonly reads: readonly Key[];
-  /** If empty, the client is read-only and runs no round. */
+  /** The keys to write. If there are none, the client is read-only and runs no Paxos round. */
   readonly writes: readonly Key[];
 }
 
@@ -28,25 +29,25 @@ interface Intent {
 }
 
 interface Cell {
-  /** Counts the accepts. */
+  /** The number of successful accepts. */
   readonly version: number;
-  /** Under an intent, its before image. */
+  /** The key's value. If the key has an intent, this is the value before that transaction (the before image). */
   readonly value: string;
   readonly intent: Intent | undefined;
 }
 
 interface Client extends TransactionClient {
   readonly name: string;
-  /** Undefined until it begins. See `Operation.after`. */
+  /** Undefined until the transaction begins. See `Operation.after`. */
   readonly after: number | undefined;
   readonly phase: 'reading' | 'writing' | 'committed' | 'ended';
-  /** The cells that the client has read, by key. An intent there is yet to be resolved. */
+  /** The cells that the client has read, by key. If such a cell has an intent, the client has yet to resolve it. */
   readonly read: readonly (Cell | undefined)[];
-  /** The keys that have accepted its intents. */
+  /** A bit mask of the keys that have accepted this client's intents. */
   readonly accepted: number;
-  /** The keys on which a reader found an intent without a transaction record. */
+  /** A bit mask of the keys that a read-only client must read again, because it found an intent with no recorded commit. */
   readonly rereads: number;
-  /** The values of a reader's last pass. */
+  /** The values that a read-only client saw in its previous pass over the keys. */
   readonly pass: string | undefined;
   readonly answer: string | undefined;
   readonly record: 'committed' | 'aborted' | undefined;
@@ -123,7 +124,7 @@ class ClientSteps {
       after = maskOf(this.#state.clients, ({ answer }) => answer !== undefined),
     } = this.#client;
     const cell = this.#state.cells[key];
-    // T6: on the second read, the before image of an intent was the value at some time between both reads.
+    // T6: if the second read also finds an intent, its before image was the key's value at some time between the two reads.
     const seen = (rereads & (1 << key)) === 0 ? cell : { ...cell, intent: undefined };
     const text = `reads ${keyNames[key]} = ${cell.value}${cell.intent ? ` with an intent for ${cell.intent.after}` : ''}`;
     this.#add(text, { after, read: read.with(key, seen), rereads: rereads & ~(1 << key) });
@@ -145,8 +146,8 @@ class ClientSteps {
   }
 
   /**
-   * T6: a reader never aborts, and trusts only a commit. A committed transaction may have removed its record since the read, and a
-   * slow proposer may even have written an abort in its place.
+   * T6: a reader never aborts a transaction, and trusts a transaction record only if it shows a commit. A committed transaction may have
+   * removed its record since the key was read, and a slow proposer may even have written an abort record in its place.
    */
   #lookUpIntent(key: Key, cell: Cell, intent: Intent): void {
     const { name, record } = ownerOf(this.#state, intent);
@@ -172,7 +173,7 @@ class ClientSteps {
   #write(): void {
     const { name, reads, writes, read, accepted, record } = this.#client;
     const { cells } = this.#state;
-    // T1: every key gets an intent, also one that is only read.
+    // T1: every key gets an intent, even a key that is only read.
     const keys = this.#removed === 'T1' ? writes : reads;
     const missing = keys.filter((key) => (accepted & (1 << key)) === 0);
     const answer = valuesRead(this.#client);
@@ -189,17 +190,20 @@ class ClientSteps {
       const text = `writes an intent to ${keyNames[key]}: ${base.value} before, ${after} after`;
       this.#add(text, { phase: 'writing', accepted: accepted | (1 << key) }, changed);
     }
-    // T2: it commits once all intents are chosen, unless it was aborted.
+    // T2: the transaction commits once all its intents are chosen, unless it was aborted.
     const mayCommit = this.#removed === 'T2' ? accepted !== 0 : missing.length === 0;
     if (mayCommit && record === undefined)
       this.#add(`commits, and is answered ${answer}`, { phase: 'committed', record: 'committed', answer });
     if (accepted !== 0) this.#add('gives up or crashes', { phase: 'ended' });
-    // T4: an abort stays in the record until the coordinator has given up.
+    // T4: an abort record must be kept until the coordinator has given up.
     if (record === 'aborted' && this.#removed === 'T4')
       this.#add('removes its record', { record: undefined });
   }
 
-  /** The coordinator, its next incarnation or a recovery round resolves the intents. T5: a commit stays in the record until then. */
+  /**
+   * Resolves the transaction's intents, as the coordinator (possibly after a restart) or a recovery round would. T5: a commit record must
+   * be kept until all intents are resolved.
+   */
   #cleanUp(): void {
     const { phase, record } = this.#client;
     const keys = ([0, 1] as const).filter((key) => this.#state.cells[key].intent?.of === this.#at);
@@ -248,7 +252,7 @@ function violation(state: State): string | undefined {
   return `no order of the transactions explains their answers and x,y = ${last}`;
 }
 
-/** A transaction takes effect with its answer, so a transaction without an answer must leave no trace. */
+/** In this model, a transaction commits and replies in the same step, so a transaction without a reply must have no effect. */
 function operationOf({ name, reads, writes, after, answer }: Client): Operation | undefined {
   if (after === undefined || answer === undefined) return undefined;
   const apply = (both: string): string | undefined => {
@@ -282,7 +286,7 @@ function fingerprint({ cells, clients }: State): number {
     if (phase === 'committed' || phase === 'ended') continue;
     hash.add(accepted).add(rereads).addText(pass);
     read.forEach((cell, key) => {
-      // A version number matters only for whether an accept can still succeed on it.
+      // Instead of the version number, hash only whether an accept based on this read can still succeed.
       hash.add(cell === undefined ? 0 : writes.length > 0 && cell.version === cells[key]?.version ? 1 : 2);
       if (cell !== undefined) addCell(cell);
     });

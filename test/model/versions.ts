@@ -1,6 +1,6 @@
 /**
- * The versions of the register model. Each is a record that the product's own code has made: `KeyState` for updates and rewrites,
- * `withLateWrite` for an adoption. Beside the record, a version carries what only the invariants may know.
+ * The versions of the key in the register model. Each wraps a record created by production code: `KeyState` for updates and rewrites, and
+ * `withLateWrite` for a write replayed from a hint. A version also carries ground-truth timestamps, which only the invariants may use.
  */
 
 import type { HeldVersion } from '../../src/core/consensus/acceptor.ts';
@@ -15,11 +15,11 @@ import type { Promised } from '../../src/replica/consensus/paxos-phases.ts';
 import { Fingerprint } from './search.ts';
 import { dotAt, nameOf } from './timestamps.ts';
 
-/** When clients really wrote a version's content, regardless of what its record says. */
+/** The times at which clients really wrote a version's content, regardless of what the version's record says. */
 export interface TrueTimes {
   /** The latest timestamp of a client's write. */
   readonly changedAt: number;
-  /** The same without `EXPIRE`. */
+  /** The latest timestamp of a client's write other than `EXPIRE`. */
   readonly valueChangedAt: number;
 }
 
@@ -28,19 +28,19 @@ export interface Version extends TrueTimes, HeldVersion, VersionWithHistory {
   /** Empty for a tombstone. */
   readonly value: string;
   readonly writtenMs: number;
-  /** A hash of the content, with timestamps replaced by their names. */
+  /** A hash of the content, with each timestamp replaced by its name: the low bits that identify its issuer (timestamps.ts). */
   readonly hash: number;
   /** The bit mask of the timestamp names in the content. */
   readonly timeNames: number;
-  /** A memo of the versions built on this version, since a search asks for the same successors repeatedly. */
+  /** A cache of the versions derived from this version, since the search computes the same successors repeatedly. */
   readonly successors: Map<string, Version>;
 }
 
-/** A round after its prepare phase. */
+/** A Paxos round after its prepare phase. `base` is the highest version in the prepare replies. */
 export interface Round {
   readonly ballot: Dot;
   readonly base: Version | undefined;
-  /** The highest cutoff among the promises. */
+  /** The highest eviction cutoff in the prepare replies. */
   readonly cutoffMs: number;
 }
 
@@ -70,7 +70,7 @@ export function update(
   });
 }
 
-/** The base, rewritten under the round's ballot. */
+/** Returns a version with the same value as the round's base, under the round's ballot. */
 export function rewrite(round: Round): Version {
   const { ballot, base, cutoffMs } = round;
   return remembered(base, `rewrite ${ballot.wallMs} ${cutoffMs}`, () =>
@@ -81,20 +81,20 @@ export function rewrite(round: Round): Version {
   );
 }
 
-/** The base from which the holder of a hint continues. */
+/** Merges the write `late`, replayed from a hint, into the round's base. Returns the version that the hint's holder then rewrites. */
 export function adopt(round: Round, late: Version): Version | undefined {
   const { base } = round;
   const { newest } = withLateWrite(promisedOf(round), late.record, crc32);
   if (newest === undefined || newest === base?.record) return base;
   return remembered(base, `adopt ${late.wallMs} ${late.value}`, () => {
-    // An EXPIRE after a DEL changes nothing, so that DEL undoes nothing.
+    // An EXPIRE that follows a DEL has no effect, so applying the DEL late does not count as undoing the EXPIRE.
     const isBelowExpiry = late.value === '' && base !== undefined && base.valueChangedAt < late.wallMs;
     const changedAt = Math.max(late.wallMs, isBelowExpiry ? base.changedAt : 0);
     return versionOf(newest, { changedAt, valueChangedAt: late.wallMs });
   });
 }
 
-/** A copy of the version with altered history, which the product would not have produced. */
+/** Returns a copy of the version with an altered history that production code would not produce. */
 export function withHistory(version: Version, changes: Partial<History>, dot = version.dot): Version {
   const history = { ancestors: [], isWhole: false, repeats: false, ...version.history, ...changes };
   return remembered(version, JSON.stringify([history, dot]), () =>

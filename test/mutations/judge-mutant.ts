@@ -1,8 +1,8 @@
 /**
- * Runs the tests that are named beside a mutation and reports which of them caught it.
+ * Runs the tests that a mutation lists, and reports which of them caught the mutant.
  *
- * Each run is a process group of its own with a deadline and a bounded heap: a mutant may loop or fill the
- * memory forever. A run that has to be killed counts as caught, since it would hang `make test` as well.
+ * A mutant may loop forever or exhaust memory, so each run has its own process group, a deadline and a heap limit. A run that has to be
+ * killed counts as caught, since it would also hang `make test`.
  */
 
 import { spawn } from 'node:child_process';
@@ -16,7 +16,7 @@ const heapMiB = 1_024;
 export type Judgement =
   | { readonly kind: 'caught'; readonly by: string }
   | { readonly kind: 'survived' }
-  /** It doesn't even load, which proves nothing. */
+  /** The mutated module fails to load, so test failures would prove nothing. */
   | { readonly kind: 'broken'; readonly output: string };
 
 interface RunResult {
@@ -41,7 +41,7 @@ export async function judgeMutant(root: string, mutation: Mutation): Promise<Jud
   return { kind: 'survived' };
 }
 
-/** The failures of the tests in unchanged copies of the sources; empty when all is well. */
+/** Runs the mutations' tests on unmodified copies of the sources. Returns the output of the failures, or '' if all pass. */
 export async function judgeUnchanged(
   roots: readonly string[],
   mutations: readonly Mutation[],
@@ -85,13 +85,13 @@ function run(root: string, args: readonly string[]): Promise<RunResult> {
     };
     child.stdout.setEncoding('utf8').on('data', gather);
     child.stderr.setEncoding('utf8').on('data', gather);
-    // The whole group: the test runner has a process for each file.
+    // Kill the whole process group, because the test runner starts a child process for each file.
     const killGroup = (): void => {
       if (pid === undefined) return;
       try {
         process.kill(-pid, 'SIGKILL');
       } catch (error) {
-        // It may have ended in this very moment.
+        // ESRCH means that the processes have already exited.
         if (!(error instanceof Error && 'code' in error && error.code === 'ESRCH')) throw error;
       }
     };
@@ -113,7 +113,7 @@ function run(root: string, args: readonly string[]): Promise<RunResult> {
   });
 }
 
-/** The title of the first test that failed; the tests of a suite come before the suite. */
+/** The title of the first test that failed. TAP output lists a suite's tests before the suite itself. */
 function firstFailure(output: string): string {
   const titles = Array.from(
     stripVTControlCharacters(output).matchAll(/^\s*not ok \d+ - (.+)$/gm),
@@ -122,7 +122,7 @@ function firstFailure(output: string): string {
   return titles.find((title) => !title.endsWith('.test.ts')) ?? 'the file as a whole';
 }
 
-/** The seed that violated a guarantee, and that guarantee. */
+/** Extracts the failing seed and the violated guarantee from the simulator's output. */
 function brokenSeed(output: string): string {
   const [, seed = '?', guarantee = 'a promise'] =
     /seed (\d+) breaks ([\w-]+)/.exec(stripVTControlCharacters(output)) ?? [];

@@ -1,7 +1,7 @@
 /**
- * A copy of the sources in a temporary folder, in which one line at a time is taken out.
+ * A copy of the sources in a temporary directory, to which one mutation at a time is applied.
  *
- * The checkout itself is never touched, so a run that is killed leaves nothing behind but that folder.
+ * The checkout itself is never modified, so a killed run leaves only that directory behind.
  */
 
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import type { Mutation } from './mutation.ts';
 export const repository = path.join(import.meta.dirname, '../..');
 const copied = ['package.json', 'tsconfig.json', 'nodes.json', 'bin', 'docs', 'scripts', 'src', 'test'];
 
-/** How often the text of a mutation occurs in its file; anything but 1 means that the list went stale. */
+/** The number of times that a mutation's `find` text occurs in its file. Any count other than 1 means that the mutation is out of date. */
 export function occurrences(mutation: Mutation, root: string = repository): number {
   return readFileSync(path.join(root, mutation.file), 'utf8').split(mutation.find).length - 1;
 }
@@ -28,7 +28,7 @@ export class MutatedTree {
     symlinkSync(path.join(repository, 'node_modules'), path.join(this.root, 'node_modules'), 'dir');
   }
 
-  /** Takes the line out; the function returned puts it back. Throws when the list went stale. */
+  /** Applies a mutation, and returns a function that reverts it. Throws unless the `find` text occurs exactly once. */
   apply(mutation: Mutation): () => void {
     const found = occurrences(mutation, this.root);
     if (found !== 1) {
@@ -38,7 +38,7 @@ export class MutatedTree {
     }
     const file = path.join(this.root, mutation.file);
     const text = readFileSync(file, 'utf8');
-    // A function, since a text would have its dollar signs taken for patterns.
+    // Pass a function, because `replace` would interpret `$` patterns in a replacement string.
     writeFileSync(
       file,
       text.replace(mutation.find, () => mutation.replace),

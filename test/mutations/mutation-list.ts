@@ -1,4 +1,4 @@
-/** All mutations: lines that enforce a guarantee, each with the tests or seeds that must fail without it. */
+/** All mutations. Each disables a line that enforces a guarantee, and lists the tests or simulator seeds that must then fail. */
 
 import { accessMutations } from './access-mutations.ts';
 import { agreementMutations } from './consensus-mutations.ts';

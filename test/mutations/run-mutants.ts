@@ -1,8 +1,8 @@
 /**
- * `npm run mutants`: takes every safety line out, one at a time, and shows what catches it.
+ * `npm run mutants`: applies each mutation in turn, and reports which test catches it.
  *
- * Exits with 1 when a mutant survives, does not load, or the list went stale. `npm run mutants -- --only NAME` runs
- * those whose name contains NAME.
+ * Exits with code 1 if a mutant survives or fails to load, or if a mutation no longer matches the source. `npm run mutants -- --only NAME`
+ * runs only the mutations whose name contains NAME.
  */
 
 import { availableParallelism } from 'node:os';
@@ -24,7 +24,7 @@ async function main(): Promise<number> {
     );
     return 2;
   }
-  // Each core has a copy of the sources.
+  // Make one copy of the sources per CPU core.
   const trees = Array.from(
     { length: Math.min(availableParallelism(), chosen.length) },
     () => new MutatedTree(),
@@ -48,7 +48,7 @@ async function main(): Promise<number> {
   }
 }
 
-/** Judges mutants from a queue that it shares with others; returns how many were caught. */
+/** Tests mutants from a queue shared with the other workers. Returns the number of mutants caught. */
 async function judgeFrom(queue: Iterable<Mutation>, tree: MutatedTree): Promise<number> {
   let caught = 0;
   for (const mutation of queue) {

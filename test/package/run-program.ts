@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 
-/** Runs a program to its end, which must be a good one, and returns what it said. */
+/** Runs a program, asserts that it exits with code 0, and returns its standard output. `withErrors` appends its standard error. */
 export function run(program: string, argv: readonly string[], cwd: string, withErrors = false): string {
   const { status, stdout, stderr, error } = spawnSync(program, argv, {
     cwd,

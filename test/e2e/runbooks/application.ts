@@ -1,4 +1,7 @@
-/** An application that writes all the time, by TLS and as the user `app` of `init`, and records the acknowledged writes. */
+/**
+ * An application that writes continuously and records the acknowledged writes. It connects over TLS as `app`, a user that `mini-dynamo
+ * init` creates.
+ */
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,7 +15,7 @@ import { eventually } from './manual.ts';
 const pauseMs = 300;
 
 export class Application {
-  /** The keys whose write was acknowledged. Each is its own value. */
+  /** The keys whose writes were acknowledged. Each key's value is the key itself. */
   acknowledged: readonly string[] = [];
   readonly #machines: Machines;
   readonly #agent = keepAliveAgent({ host: '', port: 0, tls: {} });
@@ -22,7 +25,7 @@ export class Application {
     this.#machines = machines;
   }
 
-  /** Rejects if the node is silent. */
+  /** Sends a GET to a node, or a PUT if `value` is given. Rejects if the node does not reply. */
   async ask(
     id: string,
     path: string,
@@ -44,7 +47,7 @@ export class Application {
     return { status: reply.status, text: String(reply.body) };
   }
 
-  /** Writes through these nodes during `work`, and at least once after it. */
+  /** Writes through the nodes `ids` while `work` runs, and at least once afterwards. */
   async writingDuring(ids: readonly string[], work: () => Promise<unknown>): Promise<void> {
     let isOver = false;
     const keepWriting = async (): Promise<void> => {
@@ -57,7 +60,7 @@ export class Application {
     await eventually(() => this.write(ids[0] ?? ''));
   }
 
-  /** Writes a new key, and resolves to it once it is acknowledged. */
+  /** Writes a new key, and returns the key once the write is acknowledged. */
   async write(id: string): Promise<string> {
     const key = `key-${this.#written++}`;
     assert.equal((await this.ask(id, `/kv/${key}`, { value: key })).status, 204);
@@ -69,14 +72,16 @@ export class Application {
     return clusterSchema.parse(JSON.parse((await this.ask(id, '/cluster', { user: 'monitor' })).text));
   }
 
-  /** Whether exactly these nodes are members, all of them owners, and no change is in progress. */
+  /** Whether the members are exactly the nodes `ids`, each owns part of the ring, and no membership change is in progress. */
   async hasOwners(ids: readonly string[]): Promise<boolean> {
     const { members, changing } = await this.cluster(ids[0] ?? '');
     const owners = members.map(({ id, owns }) => (owns > 0 ? id : ''));
     return !changing && owners.toSorted().join() === ids.toSorted().join();
   }
 
-  /** Waits until these nodes are the owners and none of them is needed, and reads every acknowledged key through the last one. */
+  /**
+   * Waits until the nodes `ids` own the ring and each is safe to stop. Then reads every acknowledged key through the last of these nodes.
+   */
   async check(ids: readonly string[]): Promise<void> {
     await eventually(async () => {
       assert.ok(await this.hasOwners(ids));
@@ -88,7 +93,7 @@ export class Application {
     for (const key of this.acknowledged) assert.equal(await this.read(ids.at(-1) ?? '', key), key);
   }
 
-  /** Undefined for a key that does not exist. */
+  /** Reads a key's value, retrying on errors. Returns undefined if the key does not exist. */
   read(id: string, key: string): Promise<string | undefined> {
     return eventually(async () => {
       const { status, text } = await this.ask(id, `/kv/${key}`);

@@ -1,6 +1,6 @@
 /**
- * docs/operations/kubernetes.md, with a machine for each pod. This file does the kubelet's part: it gives a rendered container its
- * volumes, variables and user, and starts its command.
+ * Runs the commands in docs/operations/kubernetes.md, with one emulated machine per pod. This file acts as the kubelet: for each container
+ * in the rendered Helm chart, it sets up the volumes, environment variables and user, and starts the command.
  */
 
 import assert from 'node:assert/strict';
@@ -34,7 +34,7 @@ export class InPods {
   readonly #app = new Application(this.machines);
   readonly #packageFile: string;
   #rendered = '';
-  /** The number of pods that were started. */
+  /** The number of pods started so far. */
   #started = 0;
 
   constructor(packageFile: string) {
@@ -52,7 +52,7 @@ export class InPods {
     const [, install = ''] = blocksOf('operations/kubernetes.md', 'Install', 2);
     for (const id of [admin, ...pods, job]) {
       copyFileSync(this.#packageFile, this.machines.pathOn(id, '/root/mini-dynamo.tgz'));
-      // The image has the package in /app.
+      // The Docker image installs the package in /app.
       await this.machines.run(
         id,
         'npm install --global mini-dynamo.tgz; ln -s /usr/local/lib/node_modules/mini-dynamo /app',
@@ -115,7 +115,7 @@ export class InPods {
       await this.#type(scale);
     });
     await this.#app.check(founders);
-    // The hook lets a node stop once the cluster can spare it.
+    // The preStop hook returns once the node is safe to stop.
     await this.machines.run('mini-dynamo-2', inContainer(preStop));
   }
 
@@ -125,7 +125,7 @@ export class InPods {
     return manifestOf(this.#rendered, 'StatefulSet').spec.template.spec;
   }
 
-  /** Renders the chart with the values of all calls of Helm so far, starts the new pods, and waits until they are ready. */
+  /** Renders the chart with the `--set` values of all `helm` calls so far, starts the new pods, and waits until they are ready. */
   async #rollOut(): Promise<void> {
     this.#rendered = render(
       this.machines
@@ -173,7 +173,7 @@ export class InPods {
     );
   }
 
-  /** The files of a volume by their names; undefined for a persistent one. */
+  /** The contents of a volume's files, by file name; undefined for a persistent volume. */
   #filesOf(volume: Pod['volumes'][number] | undefined): Readonly<Record<string, string>> | undefined {
     if (volume?.configMap !== undefined) return manifestOf(this.#rendered, 'ConfigMap').data;
     if (volume?.secret === undefined) return undefined;
@@ -190,7 +190,7 @@ export class InPods {
   }
 }
 
-/** The command line of a pod's container. Without a command of its own it has the entry point of the image. */
+/** The command line of a pod's container. If the container specifies no command, the image's entry point is used. */
 function commandOf(id: string, { containers: [{ command, args }] }: Pod): string {
   const entryPoint = DockerfileParser.parse(ofRepository('Dockerfile'))
     .getInstructions()

@@ -1,9 +1,9 @@
 /**
- * Machines for the commands of the manual. Each is a network namespace and a root directory with its own `/etc`, `/var`,
- * `/root` and `/usr/local`, and this machine's `/usr` read-only. The scripts in `stand-ins` replace the programs that need
- * more than that.
+ * Emulated machines on which the commands in the operations manual run. Each has a network namespace and a root directory with its own
+ * `/etc`, `/var`, `/root` and `/usr/local`. The host's `/usr` is mounted read-only. The scripts in `stand-ins` replace programs that cannot
+ * run there, such as `systemctl` and `ssh`.
  *
- * To be used by root inside its own network (`own-network.ts`), whose end removes all of it.
+ * Must run as root inside isolated namespaces (`own-network.ts`). The machines are removed when those namespaces are destroyed.
  */
 
 import { execFile, execFileSync } from 'node:child_process';
@@ -26,7 +26,7 @@ export class Machines {
   readonly #ids: readonly string[];
   readonly #network: FaultNetwork;
 
-  /** Machines know each other by their ids, and by these with `domain` after them. */
+  /** Machines can resolve each other as `<id>` and as `<id>.<domain>`. */
   constructor(ids: readonly string[], domain = 'example.org') {
     this.#ids = ids;
     this.#network = new FaultNetwork(ids);
@@ -47,7 +47,7 @@ export class Machines {
     return this.#network.hostOf(id);
   }
 
-  /** Where this process finds a file of a machine. */
+  /** Translates a path on machine `id` to a path that this process can open. */
   pathOn(id: string, path: string): string {
     return `${id === admin ? '/run/admin' : `/run/machines/${id}`}${path}`;
   }
@@ -56,7 +56,7 @@ export class Machines {
     return readFileSync(this.pathOn(id, path), 'utf8');
   }
 
-  /** Runs commands as root in the home folder, and resolves to their output. Rejects at the first one that fails. */
+  /** Runs shell commands as root in the home directory, and returns their output. Rejects as soon as a command fails. */
   async run(id: string, commands: string): Promise<string> {
     const enter = id === admin ? [] : this.#network.commandOf(id);
     const [program = '', ...words] = [
@@ -75,7 +75,7 @@ export class Machines {
     }
   }
 
-  /** The machine answers no packet any more. */
+  /** Takes down the machine's network link, so that it drops all packets. */
   disconnect(id: string): void {
     execFileSync('ip', ['link', 'set', id, 'down'], { env: environment });
   }

@@ -1,4 +1,4 @@
-/** The shell commands of a page of the manual, typed on the admin machine as they are written. */
+/** Extracts the shell commands from a page of the operations manual, and runs them verbatim on the admin machine. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -7,7 +7,9 @@ import { errorMessageOf } from '../../../src/core/errors.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import { boundMs } from '../wait-bound.ts';
 
-/** The blocks of shell commands below a heading, which must be `count`, so that a new one is not left untested. */
+/**
+ * Returns the shell code blocks under a heading. Asserts that there are exactly `count`, so that a newly added block cannot go untested.
+ */
 export function blocksOf(page: string, heading: string, count: number): readonly string[] {
   const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
   const section = text.split(/^(?=#+ )/m).find((part) => part.replace(/^#+ /, '').startsWith(`${heading}\n`));
@@ -34,7 +36,7 @@ export async function eventually<Result>(attempt: () => Promise<Result>): Promis
   return results[0] as Result;
 }
 
-/** Types a block that prints a plan, and the block that applies it with that plan's number, until `isDone`. */
+/** Runs the `plan` block, then the `apply` block with the plan number that was printed. Retries until `isDone` returns true. */
 export async function planAndApply(
   type: (block: string) => Promise<string>,
   {

@@ -1,4 +1,7 @@
-/** docs/operations/production.md and docs/operations/runbooks.md, one after the other on one cluster, while an application writes. */
+/**
+ * Runs the commands in docs/operations/production.md, then those in docs/operations/runbooks.md, on one cluster while an application writes
+ * to it.
+ */
 
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
@@ -21,7 +24,7 @@ export class OnMachines {
     copyFileSync(packageFile, this.machines.pathOn(admin, '/root/mini-dynamo.tgz'));
   }
 
-  /** The runbooks by their names, in their order. */
+  /** The runbooks by name, in execution order. */
   readonly stages: Readonly<Record<string, () => Promise<void>>> = {
     'go live': () => this.#goLive(),
     'add a machine': () => this.#add(),
@@ -152,7 +155,7 @@ export class OnMachines {
     assert.equal(await eventually(() => this.#type(`NODE_EXTRA_CA_CERTS=ca.crt ${get}`)), 'hello');
   }
 
-  /** The next version is this one with another number; `upgrade.test.ts` has the former releases. */
+  /** Upgrades to the same build with a higher version number. `upgrade.test.ts` covers upgrades from earlier releases. */
   async #upgrade(): Promise<void> {
     const [backup = '', upgrade = ''] = blocksOf('operations/runbooks.md', 'Upgrade', 2);
     const renumber = `sed -i 's/^  "version": ".*"/  "version": "99.0.0"/' package/package.json`;
@@ -169,7 +172,7 @@ export class OnMachines {
     assert.ok((await this.#lastBackupSeconds()) > 0, 'the time of the last backup survives a restart');
   }
 
-  /** Types a block in the shell that "Before each runbook" has prepared. */
+  /** Runs a block of commands on the admin machine, after the setup commands in the section "Before each runbook". */
   readonly #type = (block: string): Promise<string> => {
     const [before = ''] = blocksOf('operations/runbooks.md', 'Before each runbook', 1);
     return this.machines.run(
@@ -187,7 +190,7 @@ export class OnMachines {
     return this.machines.read(id, '/run/service/main').trim();
   }
 
-  /** Computed as in the alert: the newest time across all nodes. */
+  /** The time of the last backup, computed as in the alert rule: the latest timestamp that any node reports. */
   async #lastBackupSeconds(): Promise<number> {
     const times = this.#members.map(async (id) => {
       const { text } = await eventually(() => this.#app.ask(id, '/metrics', { user: 'monitor' }));

@@ -1,4 +1,4 @@
-/** A program that was written against release 4a021705. It must compile and run unchanged: only add to it. */
+/** A program written against release 4a021705. It must keep compiling and running unchanged, so add to it but never edit existing code. */
 
 import assert from 'node:assert/strict';
 import {
@@ -14,7 +14,7 @@ import {
   type Transaction,
 } from '../../../src/client/client.ts';
 
-/** Reads of this release answered `Storable`, so wrappers name it. */
+/** In that release, reads returned `Storable` values, so wrappers like this one use the type in their signatures. */
 class Repository<Value> {
   readonly #db: Client;
 

@@ -1,4 +1,4 @@
-/** A program that was written against release db3acec4. It must compile and run unchanged: only add to it. */
+/** A program written against release db3acec4. It must keep compiling and running unchanged, so add to it but never edit existing code. */
 
 import assert from 'node:assert/strict';
 import {

@@ -1,4 +1,4 @@
-/** For the tests of both frontends: users with tokens, which are checked at once. */
+/** Users for the tests of the HTTP and Redis frontends. They authenticate with tokens, which are fast to verify. */
 
 import { Access } from '../../../src/frontends/access/access.ts';
 import { tokenHashOf } from '../../../src/frontends/access/password-hash.ts';
@@ -6,7 +6,7 @@ import { Users, type UserEntry } from '../../../src/frontends/access/users.ts';
 
 export type Rights = Partial<Pick<UserEntry, 'read' | 'write' | 'channels' | 'isMonitor' | 'isAdmin'>>;
 
-/** Each user's token is its name followed by `-token`. */
+/** Creates users with the given rights. Each user's token is its name followed by `-token`; the `default` user has no token. */
 export function usersWith(rights: Readonly<Record<string, Rights>>): Users {
   return new Users(
     Object.entries(rights).map(
@@ -23,7 +23,7 @@ export function usersWith(rights: Readonly<Record<string, Rights>>): Users {
   );
 }
 
-/** Access for such users, and the lines of its log. */
+/** Creates an `Access` for the users that `usersWith` builds, and captures its log lines. */
 export function accessWith(rights: Readonly<Record<string, Rights>>): {
   readonly access: Access;
   readonly logged: readonly string[];

@@ -1,4 +1,4 @@
-/** Puts records into a run, as a peer would send them. */
+/** Encodes records as a run of consecutive log entries, as a peer would send them. */
 
 import { crc32 } from '../../../src/core/crc32.ts';
 import { runOf as runWith, type EntryRun } from '../../../src/core/record/entry-run.ts';

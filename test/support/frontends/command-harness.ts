@@ -1,4 +1,4 @@
-/** Both frontends on one `MemoryNode`, so that Redis commands can also be sent over HTTP. */
+/** The HTTP and Redis frontends on one `MemoryNode`, so that Redis commands can also be sent over HTTP. */
 
 import type { TestContext } from 'node:test';
 
@@ -23,10 +23,10 @@ export async function startCommandHarness(
   return { node, url: `http://127.0.0.1:${http.port}`, redisPort: redis.port, stop: () => http.stop() };
 }
 
-/** Lets the console's modules, which use relative addresses, ask this harness until the test ends. */
+/** Starts a harness, and mocks `fetch` until the test ends so that the web console's relative URLs resolve to the harness. */
 export async function startConsoleHarness(test: TestContext): Promise<CommandHarness> {
   const harness = await startCommandHarness(test);
-  // Streams need trees.
+  // Redis streams require B+tree storage to be enabled.
   harness.node.treesFromBytes = 4_096;
   const { fetch } = globalThis;
   test.mock.method(globalThis, 'fetch', (path: string, init: RequestInit) =>

@@ -1,4 +1,4 @@
-/** Compares real answers with `/openapi.json`, as strictly as a generated client reads them. */
+/** Validates real HTTP responses against `/openapi.json`, as strictly as a generated client would. */
 
 import * as z from 'zod';
 
@@ -23,7 +23,10 @@ export interface SeenAnswer {
 
 const compiled = new WeakMap<object, z.ZodType>();
 
-/** How an answer differs from the description of its operation, such as `GET /kv/{key}`; undefined if it does not. */
+/**
+ * Describes how a response deviates from the OpenAPI description of the operation `name`, such as `GET /kv/{key}`. Returns undefined if the
+ * response conforms.
+ */
 export function mismatchOf(
   document: ApiDocument,
   name: string,

@@ -1,4 +1,7 @@
-/** Two nodes in different regions, one of which is the home region of all keys. Requests cross without delay, and a test may drop some. */
+/**
+ * Links two nodes in different regions. One is in the home region, which executes the updates of all keys. Requests are forwarded without
+ * delay, unless a test delays or drops them.
+ */
 
 import type {
   HomeAnswer,
@@ -9,11 +12,11 @@ import type {
 import type { MemoryNode } from './memory-node.ts';
 
 export class DistantHome {
-  /** The requests that came here, by service. */
+  /** The requests forwarded to the home region, in order. */
   readonly sent: HomeRequest[] = [];
   /** The last reply of the home region. */
   answered = new Uint8Array();
-  /** Replaces the replies from now on. */
+  /** If set, requests get this reply instead of being executed. */
   answer: HomeAnswer | undefined;
   /** The next request is delayed until this resolves. */
   hold: Promise<void> | undefined;
@@ -21,8 +24,8 @@ export class DistantHome {
   readonly #bring: () => void;
 
   /**
-   * `follower` forwards updates, and `home` executes them. Call it before either gets a frontend. The follower gets all records with each
-   * reply, but not the later changes by clients of `home`.
+   * `follower` forwards updates, and `home` executes them. Create this link before starting a frontend on either node. With each reply, all
+   * records of `home` are copied to `follower`; nothing is replicated between replies.
    */
   constructor(follower: MemoryNode, home: MemoryNode) {
     this.#bring = () => {

@@ -1,4 +1,4 @@
-/** A `MemoryNode` some of whose keys are in groups. */
+/** Wraps a `MemoryNode` so that it stores some of its keys in key groups. */
 
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';

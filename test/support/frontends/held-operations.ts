@@ -1,11 +1,11 @@
-/** Reads and writes of a node that wait for the test. */
+/** Suspends a node's reads and writes until the test completes them. */
 
 import type { ReadOutcome, WriteOutcome } from '../../../src/replica/requests/request-outcomes.ts';
 import type { MemoryNode } from './memory-node.ts';
 
 interface Held<Outcome> {
   readonly key: string;
-  /** A read finds the name of its key by default, and a write is stored. */
+  /** Completes the request. By default, a read returns its key as the value, and a write succeeds. */
   readonly answer: (outcome?: Outcome) => void;
 }
 
@@ -18,7 +18,7 @@ export function found(value: string | Uint8Array): ReadOutcome {
   return { kind: 'found', version: { ...fields, value: Buffer.from(value) }, answered: 2, required: 2 };
 }
 
-/** All reads from now on, in the order in which they start. */
+/** Suspends all further reads. The returned array collects them in the order in which they start. */
 export function holdReads(node: MemoryNode): readonly Held<ReadOutcome>[] {
   const reads: Held<ReadOutcome>[] = [];
   node.read = holdIn(reads, found);

@@ -1,4 +1,4 @@
-/** The members of a cluster that has only a cluster record: every membership change is decided immediately. */
+/** A fake membership API backed only by an in-memory cluster record. Every membership change is committed immediately. */
 
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';

@@ -1,7 +1,7 @@
 /**
- * A single node for the tests of the frontends: real records in a Map, without peers or a disk.
+ * A single node for the tests of the frontends. It stores real records in a Map, and has no peers or disk.
  *
- * Not for production use. With `write` and `read` a test replaces the outcome of the next operations.
+ * Not for production use. A test can set `write` or `read` to override the outcome of later operations.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -77,7 +77,7 @@ import { memoryOperator } from './memory-operator.ts';
 import type { AntiEntropyStatus } from '../../../src/replica/repair/anti-entropy-status.ts';
 import type { ScanCursor, StoreStatus } from '../../../src/storage/store.ts';
 
-/** The outcome of a read that too few replicas answer. */
+/** The outcome of a read that fails to reach its quorum. */
 export const tooFewAnswered = {
   kind: 'unavailable',
   code: 'QUORUM_NOT_MET',
@@ -87,12 +87,12 @@ export const tooFewAnswered = {
 } as const;
 
 export class MemoryNode implements NodeApi {
-  /** Keeps siblings as replicas do, under the prefixes that the constructor gets. */
+  /** Stores concurrent versions (siblings) as real replicas do, for the key prefixes passed to the constructor. */
   readonly siblings: SiblingRequests;
   readonly id = 'n1' as NodeId;
   readonly incarnation = 7;
   readonly members = memoryMembers(['n1', 'n2', 'n3']);
-  /** Without peers. */
+  /** Publish/subscribe messaging on this node only, since there are no peers. */
   readonly messages = new MessageExchange({
     floorMs: () => 0,
     id: this.id,
@@ -116,21 +116,21 @@ export class MemoryNode implements NodeApi {
   readonly records = new Map<string, StoredRecord>();
   readonly hinted: { readonly target: string; readonly record: InspectionRecord }[] = [];
   readonly repaired: (readonly number[] | undefined)[] = [];
-  /** The reasons why the cluster cannot spare this node. */
+  /** The reasons why this node is not safe to stop; empty if it is safe. */
   awaitedBeforeRestart: readonly string[] = [];
-  /** The requests of clients, in order of arrival. */
+  /** The client requests received, in order of arrival. */
   readonly puts: PutRequest[] = [];
   readonly gets: (RequestOptions & { readonly key: Uint8Array })[] = [];
   /** The number of requests in each batch. */
   readonly gathered: number[] = [];
-  /** Replaces the outcome of a write or read. */
+  /** If set, `write` and `read` override the outcome of writes and reads. */
   write: ((request: { readonly key: Uint8Array }) => Promise<WriteOutcome>) | undefined;
   read: ((request: { readonly key: Uint8Array }) => Promise<ReadOutcome>) | undefined;
-  /** Replaces the outcome of a scan. */
+  /** If set, overrides the outcome of scans. */
   scanning: (() => Promise<ScanOutcome>) | undefined;
-  /** An inspection waits for this. */
+  /** If set, `local.get` blocks until this promise resolves. */
   inspection: Promise<void> | undefined;
-  /** A repair, a scrub or a compaction waits for this. */
+  /** If set, repairs, scrubs, compactions and backups block until this promise resolves. */
   work: Promise<void> | undefined;
   healthNow: Health = { ok: true };
   readyNow: Readiness = { ready: true, read: true, write: true, message: 'ready' };
@@ -138,7 +138,7 @@ export class MemoryNode implements NodeApi {
   storesFieldExpiries = true;
   acknowledgesSynced = true;
   wallMs = 1_700_000_000_000;
-  /** How far the majority of the clocks is ahead of this node's. */
+  /** How far the clocks of a majority of nodes are ahead of this node's clock. */
   majorityAheadMs = 0;
   #counter = 0;
 
@@ -167,7 +167,7 @@ export class MemoryNode implements NodeApi {
     request.onStamped?.(dot);
     const fields = {
       key,
-      // The frontend owns the buffer of the request, so a coordinator copies it too.
+      // Copy the value, as a real coordinator does, because the frontend owns the request's buffer.
       value: Uint8Array.from(value),
       ...(contentType === undefined ? {} : { contentType }),
       ...(expiresAtMs === undefined ? {} : { expiresAtMs }),
@@ -175,7 +175,7 @@ export class MemoryNode implements NodeApi {
     return this.#store(fields, dot);
   }
 
-  /** A delete of siblings has a value: its causal context. */
+  /** For a key with siblings, a delete carries its causal context in `value`. */
   delete(request: Partial<PutRequest> & { readonly key: Uint8Array }): Promise<WriteOutcome> {
     if (this.write !== undefined) return this.write(request);
     const { key, value = new Uint8Array(0), contentType = '' } = request;
@@ -193,7 +193,7 @@ export class MemoryNode implements NodeApi {
     return { kind: 'found', version, record, answered: 2, required: 2 };
   }
 
-  /** Who watches which key. */
+  /** The active watches, each with the name of its key. */
   readonly watchers = new Set<{ readonly name: string; readonly onNews: () => void }>();
 
   watchedKeys(): number {
@@ -207,17 +207,17 @@ export class MemoryNode implements NodeApi {
     return () => this.watchers.delete(watcher);
   }
 
-  /** Replaces the outcome of an atomic update. */
+  /** If set, overrides the outcome of atomic updates. */
   changing: (() => Promise<ChangeOutcome<never>>) | undefined;
   readonly changes: ChangeTogetherRequest<unknown>[] = [];
-  /** The attempts that took effect although their clients got no answer. */
+  /** The version ids of update attempts that took effect although the client received no reply. */
   readonly unanswered: Dot[] = [];
 
   change<Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>> {
     return this.changeRecords(ofOneKey(request));
   }
 
-  /** Runs the change function twice, as a coordinator may have to, and keeps the second result. All records are in memory. */
+  /** Runs the `decide` callback twice, as a coordinator does on a retry, and applies the second result. */
   async changeRecords<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
     const { key: first, keys = [], decide, retryOf = [] } = request;
     this.changes.push(request);
@@ -233,7 +233,7 @@ export class MemoryNode implements NodeApi {
     const attempt = retryOf.find((tried) => this.unanswered.some((dot) => compareDots(dot, tried) === 0));
     if (attempt !== undefined) return { kind: 'repeated', attempt, held: held(first) };
     const run = (): ReturnType<typeof decide> => {
-      // The dot of the next write.
+      // The version id that the next write will get.
       const next = { wallMs: this.wallMs, counter: this.#counter, actor: 'n1.test' };
       const version = String(this.#counter);
       return decide(
@@ -264,10 +264,10 @@ export class MemoryNode implements NodeApi {
   readonly #pages = new Map<string, StoredRecord>();
   treesFromBytes = Infinity;
 
-  /** False as long as a node of an older version is a member. */
+  /** Set this to false to simulate a cluster in which a member runs an older release. */
   supportsTransactions = true;
 
-  /** Knows no groups. */
+  /** The key group layer, with no groups configured. */
   readonly #grouped = new GroupedKeys({
     records: {
       requests: { get: (reads) => this.requests.get(reads), put: () => {}, flushAfter: () => {} },
@@ -394,7 +394,7 @@ export class MemoryNode implements NodeApi {
 
   readonly operator: OperatorApi = memoryOperator(this);
 
-  /** Reports a number of stalls to the frontend. */
+  /** The frontend's stall listener. A test calls it with the number of times that the process has stalled. */
   onStall: (stalls: number) => void = () => {};
 
   isLeftBehind: NodeApi['isLeftBehind'] = () => false;
@@ -422,7 +422,7 @@ export class MemoryNode implements NodeApi {
   }
 
   placementOf(key: Uint8Array): KeyPlacement {
-    // The key replaces its token, so that a test sees the bytes that arrived.
+    // Use the key's first bytes as its token, so that a test can see which bytes the node received.
     const token = Buffer.from(key).toString('hex').padEnd(16, '0').slice(0, 16);
     return { token, partition: 5, owners: ['n2' as NodeId, 'n1' as NodeId], fallbacks: ['n3' as NodeId] };
   }
@@ -602,7 +602,7 @@ export class MemoryNode implements NodeApi {
   }
 }
 
-/** A string for a key of any bytes. */
+/** Converts a binary key to a string without loss. */
 function textOf(key: Uint8Array): string {
   return Buffer.from(key).toString('latin1');
 }

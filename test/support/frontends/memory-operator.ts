@@ -1,4 +1,4 @@
-/** The operator's part of `MemoryNode`: fixed answers. Long jobs wait for `node.work`. */
+/** The operator API of `MemoryNode`, with canned replies. Long-running jobs block until `node.work` resolves. */
 
 import type { NodeId } from '../../../src/core/config.ts';
 import type { NodeApi, OperatorApi } from '../../../src/replica/node-api.ts';
@@ -6,7 +6,7 @@ import type { ScrubReport } from '../../../src/storage/store.ts';
 
 const scrubbed: ScrubReport = { records: 12, bytes: 3_400, corrupt: 1, sumMismatches: 0 };
 
-/** The fields of `MemoryNode` that the answers follow; each call reads them again. */
+/** The fields of `MemoryNode` that the replies depend on. They are read again on each call. */
 interface OperatedNode {
   readonly local: Pick<NodeApi['local'], 'get'>;
   readonly wallMs: number;

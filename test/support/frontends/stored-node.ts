@@ -40,7 +40,10 @@ export async function backupOf(
   return { backup, manifest: await readManifest(backup) };
 }
 
-/** A node that answers for a store of 16 partitions. `isRemote` hides the folder, as on another machine. */
+/**
+ * Starts a node backed by a store with 16 partitions. With `isRemote`, the node reports a backup directory that does not exist locally, as
+ * if it ran on another machine.
+ */
 export async function startStoredNode(
   test: TestContext,
   options: {
@@ -48,9 +51,9 @@ export async function startStoredNode(
     readonly folder: string;
     readonly isRemote?: boolean;
     readonly segmentBytesMax?: number;
-    /** The members that it knows; n1, n2 and n3 by default. */
+    /** The ids of the cluster's members; n1, n2 and n3 by default. */
     readonly members?: readonly string[];
-    /** Replaces the node's part in a backup. */
+    /** Overrides the node's backup operations. */
     readonly operator?: Partial<CopiesWithOthers>;
   },
 ): Promise<StoredNode> {

@@ -1,6 +1,6 @@
 /**
- * For the tests of the HTTP frontend: a listener on the loopback that passes its sockets on like the
- * port-sharing code, and a client that sends exact bytes.
+ * A harness for the tests of the HTTP frontend. It has a loopback listener that hands over sockets as the port-sharing code does, and a
+ * client that sends raw bytes.
  *
  * Not for production use. Every socket is closed when the test ends.
  */
@@ -20,7 +20,7 @@ import { MemoryNode } from './memory-node.ts';
 
 export interface Reply {
   readonly status: number;
-  /** Keys are lower-case names. */
+  /** The response headers, by lower-case name. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
 }
@@ -29,18 +29,18 @@ export interface Harness {
   readonly node: MemoryNode;
   readonly frontend: HttpFrontend;
   readonly port: number;
-  /** The accepted connections, in the order of their first bytes. */
+  /** The accepted connections, in the order in which their first bytes arrived. */
   readonly sockets: readonly Socket[];
-  /** Counters of the observer, by name. */
+  /** The counters that the frontend has reported, by name. */
   readonly counts: ReadonlyMap<string, number>;
-  /** The lines of the log. */
+  /** The lines that the frontend has logged. */
   readonly logged: readonly string[];
-  /** `halfOpen` keeps the client's side open after the server has closed its own. */
+  /** Opens a connection. `halfOpen` keeps the client's side open after the server has closed its side. */
   connect(options?: { readonly halfOpen: boolean }): Promise<RawClient>;
   /** Sends one request on a new connection. */
   request(method: string, target: string, options?: RequestParts): Promise<Reply>;
   stop(): Promise<void>;
-  /** Gets the connections of Redis clients. */
+  /** If set, receives the connections of Redis clients. */
   acceptRedis?: (socket: Socket) => void;
 }
 
@@ -50,7 +50,7 @@ export interface RequestParts {
 }
 
 export interface SiblingsOfNode {
-  /** Prefixes of keys that keep siblings; none by default. */
+  /** The prefixes of keys that store concurrent versions (siblings); none by default. */
   readonly siblings?: readonly SiblingPrefix[];
 }
 
@@ -85,7 +85,7 @@ export async function startHarness(
   await once(listener, 'listening');
   const port = (listener.address() as AddressInfo).port;
 
-  /** Reads the first bytes and puts them back, like a port that two protocols share. */
+  /** Peeks at the first bytes to choose the protocol, as the real shared port does. */
   function handOver(socket: Socket): void {
     socket.once('error', () => socket.destroy());
     socket.once('data', (first: Buffer) => {
@@ -152,7 +152,7 @@ export class RawClient {
       this.#bytes += chunk.length;
       this.#wake();
     });
-    // A refused client that still sends gets a reset; the tests check `closed`.
+    // A rejected client that keeps sending gets a connection reset. Ignore the error, since the tests check `closed`.
     this.socket.on('error', () => {});
     this.socket.on('close', () => {
       this.#closed = true;
@@ -168,7 +168,7 @@ export class RawClient {
     this.socket.destroy();
   }
 
-  /** Reads the next reply. Fails when the connection closes before its end. */
+  /** Reads the next reply. Rejects if the connection closes before the reply is complete. */
   async reply(withoutBody = false): Promise<Reply> {
     let wantedBytes = 1;
     for (;;) {
@@ -187,7 +187,7 @@ export class RawClient {
     }
   }
 
-  /** Resolves when the server has closed the connection, to the bytes that no `reply` has read. */
+  /** Waits until the server closes the connection, and returns the bytes that `reply` has not consumed. */
   async closed(): Promise<string> {
     while (!this.#closed) await this.#more();
     return this.#received().toString('latin1');
@@ -204,7 +204,7 @@ export class RawClient {
   }
 }
 
-/** The first reply in `bytes` with its length, or the minimum number of bytes that it needs. */
+/** Parses the first reply in `bytes`, and returns it with its length. If it is incomplete, returns only a lower bound on its length. */
 function parseReply(bytes: Buffer, withoutBody: boolean): { readonly reply?: Reply; readonly bytes: number } {
   const end = bytes.indexOf('\r\n\r\n');
   if (end < 0) return { bytes: 0 };
@@ -221,7 +221,7 @@ function parseReply(bytes: Buffer, withoutBody: boolean): { readonly reply?: Rep
   return { reply: { status, headers, body: bytes.subarray(end + 4, total) }, bytes: total };
 }
 
-/** Waits for a condition that needs only event-loop ticks. */
+/** Polls a condition on every event-loop iteration. Use it only for conditions that do not depend on a timer. */
 export async function until(condition: () => boolean): Promise<void> {
   for (let turn = 0; !condition(); turn++) {
     assert.ok(turn < 1_000_000, 'what was waited for did not happen');
@@ -229,7 +229,7 @@ export async function until(condition: () => boolean): Promise<void> {
   }
 }
 
-/** Waits until no request, reply or body counts toward a limit any more. */
+/** Waits until the frontend has no requests in flight, and no buffered replies or request bodies. */
 export async function nothingLeft({ frontend: { load } }: Harness): Promise<void> {
   await until(() => load.requests + load.outputBytes + load.bodyBytes === 0);
 }

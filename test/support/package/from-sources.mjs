@@ -1,4 +1,4 @@
-/** Lets an example that runs in a checkout import the package by its name: `node --import` this file. */
+/** Lets the examples import the package by name when they run in a checkout. Load this file with `node --import`. */
 
 import { registerHooks } from 'node:module';
 

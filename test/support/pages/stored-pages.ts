@@ -1,4 +1,4 @@
-/** Pages in memory, as a store keeps them: written once, under names that are used once. */
+/** An in-memory store of B+tree pages. As in the real store, each page is written once, and page names are never reused. */
 
 import { NewPages, type PageName } from '../../../src/core/pages/page-name.ts';
 import type { PageLimits } from '../../../src/core/pages/page-cut.ts';
@@ -19,7 +19,7 @@ export class StoredPages implements PageSource {
     return bytes && decodePage(bytes);
   }
 
-  /** Stores the new pages of a tree, and reads the tree back from its bytes. Returns the lengths of the new pages. */
+  /** Stores the new pages of a tree. Returns the tree as decoded from the stored bytes, and the sizes of the new pages. */
   commit(tree: PageTree): { readonly tree: PageTree; readonly written: readonly number[] } {
     const pages = new NewPages({ wallMs: 1_000 + this.#versions++, counter: 0, actor: 'n1.a' });
     const root = decodePage(tree.write(pages));

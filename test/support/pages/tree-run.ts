@@ -1,4 +1,4 @@
-/** A version that is a tree, with its pages, as a replica gets it from the node that wrote it. */
+/** Builds the log entries of a version that is stored as B+trees, including its pages, as a replica receives them from the writer. */
 
 import { crc32 } from '../../../src/core/crc32.ts';
 import { NewPages, versionName } from '../../../src/core/pages/page-name.ts';
@@ -9,7 +9,7 @@ import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type EntryRun } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';
 
-/** `has` selects which of its pages come with it: by default all. */
+/** `has` selects, by index, the pages to include. By default, all pages are included. */
 export function treeRun(
   key: Uint8Array,
   dot: Dot,

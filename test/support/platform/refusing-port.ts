@@ -3,8 +3,8 @@ import { connect, createServer } from 'node:net';
 import type { TestContext } from 'node:test';
 
 /**
- * A port of the loopback that refuses connections until the test ends. An open connection uses it as its local port, so no other process
- * can listen there.
+ * Returns a loopback port that refuses connections until the test ends. The port is the local end of an open connection, so no other
+ * process can listen on it.
  */
 export async function refusingPort(context: TestContext): Promise<number> {
   const server = createServer((accepted) => accepted.resume()).listen(0, '127.0.0.1');

@@ -1,6 +1,6 @@
 /**
- * Real transports on loopback ports, for tests. Each has its own port, and an observer that keeps log lines
- * so that a test can wait for them.
+ * Real transports on loopback ports, for tests. Each has its own port, and an observer that records log lines so that a test can wait for
+ * them.
  */
 
 import assert from 'node:assert/strict';
@@ -21,7 +21,7 @@ import { SystemClock } from '../../../src/platform/system-clock.ts';
 import { SystemRandom } from '../../../src/platform/system-random.ts';
 import { TcpTransport, type TcpTransportOptions } from '../../../src/platform/network/tcp-transport.ts';
 
-/** Far longer than any of these tests. */
+/** The timeout for a hung test. It is far longer than any of these tests normally takes. */
 const watchdogMs = 120_000;
 
 interface LogLine {
@@ -30,7 +30,7 @@ interface LogLine {
   readonly message: string;
 }
 
-/** Keeps log lines and counters. */
+/** Records log lines and counters. */
 export class RecordingObserver implements Observer {
   readonly lines: LogLine[] = [];
   readonly counters = new Map<string, number>();
@@ -46,7 +46,7 @@ export class RecordingObserver implements Observer {
     this.#wake();
   }
 
-  /** The messages of an event so far. */
+  /** The messages logged so far for an event. */
   messages(event: string): readonly string[] {
     return this.lines.filter((line) => line.event === event).map((line) => line.message);
   }
@@ -70,14 +70,14 @@ export class RecordingObserver implements Observer {
 
 /** The settings that a test may choose; ids and addresses are fixed. */
 export interface MemberOptions extends Partial<Omit<TcpTransportOptions, 'self' | 'peers' | 'tls'>> {
-  /** Gives each member its certificate; without it connections are plain. */
+  /** Returns each member's TLS configuration. If absent, connections are unencrypted. */
   readonly tlsOf?: (id: NodeId) => PeerTls | undefined;
 }
 
 export class TcpMember implements TransportMember {
   readonly id: NodeId;
   readonly observer = new RecordingObserver();
-  /** Changes apply from the next restart. */
+  /** The transport's options. Changes take effect at the next restart. */
   options: MemberOptions;
   incarnation = 1;
   life = 1;
@@ -102,14 +102,14 @@ export class TcpMember implements TransportMember {
     return this.#port;
   }
 
-  /** Created on first use, because all ports must be known. */
+  /** The transport is created on first use, because it needs the ports of all members. */
   get transport(): TcpTransport {
     this.#transport ??= this.#newTransport();
     return this.#transport;
   }
 
   async listen(): Promise<void> {
-    // Read at each connection, because the transport is created only after the port.
+    // Look up the protocol on each connection, because the transport is created only after the port is listening.
     const protocolOf = (index: number): PortProtocol => ({
       claims: (...first) => this.transport.protocols[index]?.claims(...first),
       accept: (socket) => this.transport.protocols[index]?.accept(socket),
@@ -168,7 +168,7 @@ export class TcpMember implements TransportMember {
   }
 }
 
-/** Runs `body` with one listening, unstarted member for each id, and closes them afterwards. */
+/** Runs `body` with one member per id, and closes the members afterwards. Each is listening, but its transport is not started. */
 export async function withTcpMembers(
   ids: readonly NodeId[],
   body: (members: readonly TcpMember[]) => Promise<void>,
@@ -177,7 +177,7 @@ export async function withTcpMembers(
   const addresses = new Map<NodeId, TcpMember>();
   for (const id of ids) addresses.set(id, new TcpMember(id, addresses, options));
   const members = [...addresses.values()];
-  // A test that waits in vain must fail and clean up instead of blocking the whole run.
+  // A hung test must fail and clean up instead of blocking the whole run.
   const watchdog = createDeferred<never>();
   const timer = setTimeout(() => {
     const lines = members.flatMap((member) =>
@@ -195,8 +195,8 @@ export async function withTcpMembers(
 }
 
 /**
- * Runs `body` with a node n2 that expects n1, played by the test. Its neighbour n3 must still get through
- * afterwards, on the connection that it had.
+ * Runs `body` against node n2, while the test plays the role of n2's peer n1. Afterwards, checks that a third node, n3, can still reach n2
+ * over its existing connection.
  */
 export function besideNeighbour(
   body: (node: TcpMember, handler: RecordingHandler) => Promise<void>,
@@ -215,7 +215,7 @@ export function besideNeighbour(
       await otherHandler.until(() => other.transport.isConnected(n2));
       const eventsOfNeighbour = (): number =>
         handler.events.filter((event) => event.peer.id === n3 && event.kind !== 'frame').length;
-      // More than one if the machine was too busy for a short timeout.
+      // There may already be several events, if a short timeout expired on a busy machine and n3 reconnected.
       const before = eventsOfNeighbour();
       await body(node, handler);
       assert.equal(other.transport.send(n2, Uint8Array.of(7, 7)), true);

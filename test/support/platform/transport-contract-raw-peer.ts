@@ -1,4 +1,4 @@
-/** A peer under the control of a test, byte by byte, that may break the protocol. */
+/** A peer whose every byte is controlled by the test, so that it can violate the protocol. */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -20,14 +20,14 @@ export function nodeId(text: string): NodeId {
   return text;
 }
 
-/** A length prefix alone. */
+/** Encodes a frame's length prefix, without the frame. */
 export function lengthPrefix(length: number): Uint8Array {
   const bytes = new Uint8Array(4);
   writeUint32(bytes, 0, length);
   return bytes;
 }
 
-/** The handshake of the members in `transport-contract-members.ts`. */
+/** A hello message that matches the members in `transport-contract-members.ts`. */
 export function helloOf(id: NodeId, changes: Partial<Hello> = {}): Hello {
   const log = { generation: 'k3f9xa', since: 0, entries: 0 };
   const lives = { incarnation: 1, life: 1, log };
@@ -36,7 +36,7 @@ export function helloOf(id: NodeId, changes: Partial<Hello> = {}): Hello {
 
 export class RawPeer {
   readonly socket: Socket;
-  /** Resolves when the other end has closed the connection, even by an error. */
+  /** Resolves when the connection closes, whether cleanly or with an error. */
   readonly closed: Promise<void>;
   readonly #reader = new HandshakeReader();
 
@@ -52,7 +52,7 @@ export class RawPeer {
     return new RawPeer(socket);
   }
 
-  /** Connects by TLS and accepts any certificate. */
+  /** Connects over TLS and accepts any certificate. */
   static async overTls(port: number, options: ConnectionOptions): Promise<RawPeer> {
     const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false, ...options });
     await once(socket, 'secureConnect');
@@ -70,7 +70,7 @@ export class RawPeer {
     return peer;
   }
 
-  /** Resolves once the kernel has the bytes. */
+  /** Resolves once the bytes have been handed to the kernel. */
   async write(bytes: Uint8Array): Promise<void> {
     await new Promise((resolve) => this.socket.write(bytes, resolve));
   }

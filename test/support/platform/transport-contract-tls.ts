@@ -1,6 +1,4 @@
-/**
- * Certificates of `test/fixtures/peer-tls` for tests of connections between nodes, and members that use them.
- */
+/** Loads the certificates in `test/fixtures/peer-tls` for tests of internode TLS, and creates cluster members that use them. */
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,18 +10,18 @@ import { PeerTls, type PeerTlsOptions } from '../../../src/platform/tls/peer-tls
 import { SystemClock } from '../../../src/platform/system-clock.ts';
 import { withTcpMembers, type MemberOptions, type TcpMember } from './transport-contract-members.ts';
 
-/** Peers always need authorities. */
+/** Credential files in which the CA is mandatory, as it is for connections between nodes. */
 type PeerFiles = CredentialFiles & { readonly ca: string };
 
 export const certificateFolder = join(import.meta.dirname, '..', '..', 'fixtures', 'peer-tls');
 
-/** The files of a certificate with this name, such as `n1` or `n1-expired`. */
+/** The paths of the CA, certificate and key for a fixture name, such as `n1` or `n1-expired`. */
 export function filesOf(name: string, ca = 'ca'): PeerFiles {
   const at = (file: string): string => join(certificateFolder, file);
   return { ca: at(`${ca}.crt`), cert: at(`${name}.crt`), key: at(`${name}.key`) };
 }
 
-/** A certificate, valid or not, for a peer under the control of a test. */
+/** TLS options for a peer that the test controls. The certificate is not validated, so it may be invalid. */
 export function contextOf(name: string, ca = 'ca'): SecureContextOptions {
   const files = filesOf(name, ca);
   const read = (path: string): string => readFileSync(path, 'utf8');
@@ -35,7 +33,7 @@ export function credentialsOf(name: string): TlsCredentials {
   return new TlsCredentials({ files: filesOf(name), names: [name], clock, observer: silentObserver });
 }
 
-/** TLS for a node, by default with the certificate of its name. */
+/** The TLS configuration of a node. By default, it uses the certificate named after the node's id. */
 export function tlsOf(id: NodeId, changes: Partial<PeerTlsOptions> = {}): PeerTls {
   const clock = new SystemClock();
   return new PeerTls({
@@ -48,7 +46,7 @@ export function tlsOf(id: NodeId, changes: Partial<PeerTlsOptions> = {}): PeerTl
   });
 }
 
-/** Like `withTcpMembers`, with a certificate for each member; only n1 to n4 have one. */
+/** Like `withTcpMembers`, but over TLS. Certificates exist only for n1 to n4. */
 export function withTlsMembers(
   ids: readonly NodeId[],
   body: (members: readonly TcpMember[]) => Promise<void>,

@@ -1,16 +1,11 @@
-/**
- * The guarantees of every `Clock`, as a test suite for the real one in `platform/` and the simulated one in
- * `sim/`.
- */
+/** Contract tests that every `Clock` must pass. They run against the real clock in `platform/` and the simulated clock in `sim/`. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { createDeferred } from '../../../src/core/open-promise.ts';
 import { sleep, type Clock } from '../../../src/ports/clock.ts';
 
-/**
- * Runs `body` with a clock. For a simulated clock the scheduler runs until the returned promise settles.
- */
+/** Runs `body` with a clock. With a simulated clock, the scheduler runs until the returned promise settles. */
 export type WithClock = (body: (clock: Clock) => Promise<void>) => Promise<void>;
 
 /** Registers the suite under `name`. */

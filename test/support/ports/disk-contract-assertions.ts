@@ -1,4 +1,4 @@
-/** Short ways to write, read and expect an error, for all parts of the disk contract. */
+/** Helpers that write files, read files and assert errors, shared by the `Disk` contract tests. */
 
 import assert from 'node:assert/strict';
 import { StoreError, type ErrorCode } from '../../../src/core/errors.ts';

@@ -1,4 +1,4 @@
-/** The disk contract for names, folders and the lock. */
+/** The `Disk` contract tests for file names, directories and the data directory lock. */
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
@@ -14,7 +14,7 @@ import {
 } from './disk-contract-assertions.ts';
 import type { Disk } from '../../../src/ports/disk.ts';
 
-/** Registers this part under `name`; `contract` registers one test. */
+/** Registers these tests under `name`. The `contract` callback registers a single test. */
 export function testDiskNames(
   name: string,
   contract: (title: string, body: (disk: Disk) => Promise<void>) => void,

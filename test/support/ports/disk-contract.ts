@@ -1,6 +1,6 @@
 /**
- * The guarantees of every `Disk`, as a test suite for the real one in `platform/` and the simulated one in
- * `sim/`. It needs no power cuts; the simulator's own tests cover the state after a crash.
+ * Contract tests that every `Disk` must pass. They run against the real disk in `platform/` and the simulated disk in `sim/`. They do not
+ * involve power failures; the simulator's own tests cover the state after a crash.
  */
 
 import assert from 'node:assert/strict';
@@ -18,8 +18,8 @@ import { testDiskNames } from './disk-contract-names.ts';
 import type { Disk } from '../../../src/ports/disk.ts';
 
 /**
- * Runs `body` with a new, empty disk and cleans up afterwards. For a simulated disk the scheduler runs until
- * the returned promise settles.
+ * Runs `body` with a new, empty disk and cleans up afterwards. With a simulated disk, the scheduler runs until the returned promise
+ * settles.
  */
 export type WithDisk = (body: (disk: Disk) => Promise<void>) => Promise<void>;
 

@@ -1,6 +1,4 @@
-/**
- * The `Admission` of the transports under contract. It records its calls, and a test can delay `remember`.
- */
+/** The `Admission` used by the `Transport` contract tests. It records its calls, and a test can delay `remember`. */
 
 import type { NodeId } from '../../../src/core/config.ts';
 import { isSameLife, judgeLife, type LoggedLife } from '../../../src/core/node-life.ts';
@@ -8,11 +6,11 @@ import type { Admission, ClusterAdmission, Introduction, LifeRefusal } from '../
 
 export class RecordingAdmission implements Admission {
   cluster: ClusterAdmission | undefined;
-  /** The different refusals of this node's incarnation by peers, such as `n2 knows 7.1: ROLLED_BACK`. */
+  /** The distinct refusals of this node's incarnation by peers, such as `n2 knows 7.1: ROLLED_BACK`. */
   readonly refusals: string[] = [];
-  /** Called at every refusal, even a repeated one. */
+  /** Called on every refusal, including duplicates. */
   onRefused: () => void = () => {};
-  /** Resolves when the incarnation of a peer is stored; at once by default. */
+  /** Simulates persisting a peer's incarnation: `remember` returns this hook's promise. If unset, `remember` completes immediately. */
   keep: ((peer: NodeId) => Promise<void>) | undefined;
   readonly #lives = new Map<NodeId, LoggedLife>();
 

@@ -1,6 +1,6 @@
 /**
- * The guarantees of every `Transport` about node incarnations, as a test suite for the real and the simulated one. A peer refuses an
- * incarnation that it knows to be outdated, and no frame passes before each side has recorded the other's incarnation.
+ * Contract tests for how every `Transport`, real or simulated, handles node incarnations. A peer refuses an incarnation that it knows to be
+ * outdated, and no frame is delivered until each side has recorded the other's incarnation.
  */
 
 import assert from 'node:assert/strict';
@@ -18,7 +18,7 @@ import {
 
 /** Registers the suite under `name`. */
 export function testTransportLives(name: string, withTransports: WithTransports): void {
-  /** A test on two nodes. In a transport that follows the order of ids, the first one dials. */
+  /** Registers a test with two nodes. If the transport chooses the dialling node by id order, `left` dials. */
   const pairContract = (
     title: string,
     body: (left: TransportMember, right: TransportMember) => Promise<void>,
@@ -42,7 +42,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
       ] as const) {
         member.admission.keep = async (peer) => {
           steps.push(`${member.id} remembers ${peer}`);
-          // Long enough for any frame in flight to arrive.
+          // Wait long enough for any frame in flight to arrive.
           for (let turn = 0; turn < 100; turn++) await Promise.resolve();
           steps.push(`${member.id} has`);
         };
@@ -53,7 +53,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
       }
       await Promise.all([left.transport.start(atLeft), right.transport.start(atRight)]);
       await Promise.all([atLeft.untilCount('frame', 1), atRight.untilCount('frame', 1)]);
-      // Either end may go first.
+      // Either node may record its peer first.
       const isOfMemory = (step: string): boolean => step.endsWith('has') || step.includes('remembers');
       assert.deepEqual(steps.map(isOfMemory).slice(0, 5), [true, true, true, true, false], steps.join());
       assert.deepEqual(
@@ -100,7 +100,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
   });
 }
 
-/** Starts the current incarnation of a member and waits until `atOther` has seen this number of connections. */
+/** Starts the current incarnation of a member, and waits until `atOther` has seen `count` connections in total. */
 async function connectAnew(member: TransportMember, atOther: RecordingHandler, count: number): Promise<void> {
   await member.transport.start(new RecordingHandler());
   await atOther.untilCount('connected', count);

@@ -1,7 +1,7 @@
 /**
- * The guarantees of every `Transport` on a network without faults, as a test suite for the real one in
- * `platform/` and the simulated one in `sim/`. The simulator's own tests cover loss, delay and partitions,
- * and those of the real transport hostile bytes.
+ * Contract tests that every `Transport` must pass on a fault-free network. They run against the real transport in `platform/` and the
+ * simulated transport in `sim/`. The simulator's own tests cover loss, delay and partitions. The real transport's own tests cover malformed
+ * input.
  */
 
 import assert from 'node:assert/strict';
@@ -16,11 +16,11 @@ import type { PeerIdentity, Transport, TransportHandler } from '../../../src/por
 
 /** The next incarnation of a member. */
 export interface RestartedLife extends NodeLife {
-  /** By default the same as before. */
+  /** The log position that the member reports to its peers; unchanged by default. */
   readonly log?: LogMark;
 }
 
-/** The first log of a member. */
+/** The log position that a member initially reports to its peers. */
 export const contractLog: LogMark = { generation: 'k3f9xa', since: 0, entries: 100 };
 
 /** One node of a small cluster. */
@@ -31,28 +31,28 @@ export interface TransportMember {
   readonly life: number;
   readonly log: LogMark;
   readonly transport: Transport;
-  /** Admits or refuses the incarnations of peers, and records their refusals. Outlives the transport. */
+  /** Admits or refuses the incarnations of peers, and records when peers refuse this node. It survives restarts of the transport. */
   readonly admission: RecordingAdmission;
   /**
-   * Restarts the member: stops the transport and creates a new one without starting it. By default it has the
-   * next incarnation and the same log.
+   * Restarts the member: stops its transport and creates a new one without starting it. By default, the incarnation is incremented and the
+   * log position is unchanged.
    */
   restart(life?: RestartedLife): Promise<void>;
 }
 
-/** The longest frame of the suite. */
+/** The maximum frame size in these tests. */
 export const contractFrameBytesMax = 300_000;
 
 /**
- * Runs `body` with one unstarted member for each id (`n1` …) on a network without faults, and stops them
- * afterwards. For a simulated network the scheduler runs until the returned promise settles.
+ * Runs `body` with one unstarted member for each id (`n1` …) on a network without faults, and stops them afterwards. With a simulated
+ * network, the scheduler runs until the returned promise settles.
  */
 export type WithTransports = (
   ids: readonly NodeId[],
   body: (members: readonly TransportMember[]) => Promise<void>,
 ) => Promise<void>;
 
-/** The events of a handler, in order. */
+/** One recorded call to a transport handler. */
 type TransportEvent =
   | { readonly kind: 'connected'; readonly peer: PeerIdentity }
   | { readonly kind: 'disconnected'; readonly peer: PeerIdentity; readonly reason: string }
@@ -61,7 +61,7 @@ type TransportEvent =
 /** A handler that records its events, so that a test can wait for them. */
 export class RecordingHandler implements TransportHandler {
   readonly events: TransportEvent[] = [];
-  /** The peers that do not count this node as a member, each with the version of its cluster record. */
+  /** The peers that do not recognise this node as a member, each with the version of its cluster record. */
   readonly unknownTo: string[] = [];
   /** Called after each event. */
   onEvent: (event: TransportEvent) => void = () => {};
@@ -83,19 +83,19 @@ export class RecordingHandler implements TransportHandler {
     this.unknownTo.push(`${by} ${recordVersion}`);
   }
 
-  /** The frames so far, from one peer or all. */
+  /** The frames received so far, from the peer `from` or from all peers. */
   frames(from?: NodeId): readonly Uint8Array[] {
     return this.events.flatMap((event) =>
       event.kind === 'frame' && (from === undefined || event.peer.id === from) ? [event.frame] : [],
     );
   }
 
-  /** Resolves once the condition holds, which is checked after each event. */
+  /** Resolves once the condition holds. The condition is checked after each event. */
   async until(condition: (handler: RecordingHandler) => boolean): Promise<void> {
     while (!condition(this)) await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Resolves once there were `count` events of a kind. */
+  /** Resolves once at least `count` events of the given kind have occurred. */
   async untilCount(kind: TransportEvent['kind'], count: number): Promise<void> {
     await this.until(() => this.events.filter((event) => event.kind === kind).length >= count);
   }
@@ -109,7 +109,7 @@ export class RecordingHandler implements TransportHandler {
 
 /** Registers the suite under `name`. */
 export function testTransportContract(name: string, withTransports: WithTransports): void {
-  /** A test on two nodes. In a transport that follows the order of ids, the first one dials. */
+  /** Registers a test with two nodes. If the transport chooses the dialling node by id order, `left` dials. */
   const pairContract = (
     title: string,
     body: (left: TransportMember, right: TransportMember) => Promise<void>,
@@ -337,7 +337,7 @@ async function startAll(members: readonly TransportMember[]): Promise<readonly R
   return handlers;
 }
 
-/** Starts both and waits until they are connected; returns the handler of each. */
+/** Starts both transports and waits until they are connected. Returns their handlers. */
 export async function startPair(
   left: TransportMember,
   right: TransportMember,
@@ -349,7 +349,7 @@ export async function startPair(
   return [atLeft, atRight];
 }
 
-/** Bytes that differ by position and by seed. */
+/** Generates test bytes that vary by position and by seed. */
 export function patterned(length: number, seed: number): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let index = 0; index < length; index++) bytes[index] = (index * 31 + seed * 7 + (index >>> 8)) & 0xff;
