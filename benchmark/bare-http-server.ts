@@ -1,8 +1,8 @@
 /**
- * The baseline: the minimum that a `node:http` server can do for the same requests.
+ * The baseline: a minimal `node:http` server that handles the benchmark's requests.
  *
- * PUT reads the body and answers 204, GET answers 100 fixed bytes. It stores nothing, so a store's throughput is a fraction of this
- * server's under the same driver in the same run. Prints the port it listens on.
+ * PUT reads the body and returns 204; GET returns 100 fixed bytes. The server stores nothing, so a store's throughput can be expressed as a
+ * fraction of this server's, measured with the same driver in the same run. It prints the port that it listens on.
  */
 
 import { createServer } from 'node:http';

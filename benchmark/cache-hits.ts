@@ -1,8 +1,8 @@
 /**
- * The hit rate of a cache, compared with a Redis server with `allkeys-lru` that has space for as many keys.
+ * Compares the hit rate of a mini-dynamo cache with a Redis server that uses `allkeys-lru` and has space for the same number of keys.
  *
- * Both get the same requests in the same order and at the same pace: each asks for a key, and writes it if it is missing. Key popularity
- * follows Zipf's law. The first third fills the caches and does not count.
+ * Both receive the same requests, in the same order and at the same rate. Each request reads a key, and writes it on a miss. Key popularity
+ * follows Zipf's law. The first third of the requests warms the caches and is not measured.
  *
  *   node benchmark/cache-hits.ts [--keys 50000] [--room 5000] [--requests 180000] [--rate 1500]
  */
@@ -57,7 +57,7 @@ class Side {
   }
 }
 
-/** The bytes that one more key takes in a Redis server. */
+/** Measures the memory that a Redis server uses when empty (`base`) and per key (`each`), in bytes. */
 async function bytesPerKey(client: Redis): Promise<{ readonly base: number; readonly each: number }> {
   const used = async (): Promise<number> => {
     const [, bytes] = /used_memory:(\d+)/.exec(await client.info('memory')) ?? [];
@@ -107,7 +107,7 @@ async function main(): Promise<void> {
   theirs.disconnect();
 }
 
-/** Sends all requests at their pace, and waits for the answers. */
+/** Sends all requests at the configured rate, and waits for the replies. */
 async function ask(sides: readonly Side[]): Promise<void> {
   const random = new SimRandom(1);
   const zipf = new ZipfKeys(keys, 1);

@@ -1,4 +1,4 @@
-/** The results of collections.ts, as a file and as the table in docs/reference/performance.md. */
+/** The schema of the results file of collections.ts, and the table in docs/reference/performance.md that is generated from it. */
 
 import * as z from 'zod';
 
@@ -7,16 +7,16 @@ import { numberText } from './suite/html/number-text.ts';
 const spreadSchema = z.strictObject({ min: z.number(), median: z.number(), max: z.number() });
 
 export const collectionResultsSchema = z.strictObject({
-  /** Entries of the large collections, and of the small ones. */
+  /** The number of entries in each large (`long`) and each small (`short`) collection. */
   long: z.int(),
   short: z.int(),
   loads: z.array(
     z.strictObject({
-      /** The commands of a client, one after the other. */
+      /** The commands that each client sends, in order. */
       commands: z.array(z.string()),
-      /** Commands a second in the median run. */
+      /** Commands per second in the median run. */
       perSecond: z.strictObject({ long: z.number(), short: z.number() }),
-      /** The ratio of large to small, within each round. */
+      /** Throughput on the large collection divided by throughput on the small one, computed per round. */
       ratio: spreadSchema,
     }),
   ),

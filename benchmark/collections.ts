@@ -1,13 +1,15 @@
 /**
  * Compares commands on a large collection with the same commands on a small one, and measures the memory per entry.
  *
- * Three nodes take the load alternately on each collection; the result is the ratio of the runs within a round. Memory is measured on nodes
- * that have just started, with all entries and with a third of them: the difference leaves out garbage and caches of a fixed size.
+ * Each round runs the load against a three-node cluster, first on the large collection and then on the small one. The result is the ratio
+ * of the two throughputs. Memory is measured right after a restart, once with a third of the entries and once with all of them. Taking the
+ * difference excludes garbage and fixed-size caches.
  *
  *   node benchmark/collections.ts [--entries 1000000] [--short 100] [--rounds 5] [--seconds 2] [--connections 50]
  *     [--json benchmark/report/collections.json]
  *
- * The JSON file is the source of the table in docs/reference/performance.md: `node test/docs/performance.test.ts --update` writes that.
+ * The JSON file is the source of the table in docs/reference/performance.md. To regenerate the table, run
+ * `node test/docs/performance.test.ts --update`.
  */
 
 import { writeFileSync } from 'node:fs';
@@ -43,7 +45,7 @@ type Kind = (typeof kinds)[number];
 interface Load {
   readonly commands: readonly string[];
   readonly kind: Kind;
-  /** The commands of a client, one after the other. */
+  /** The commands that each client sends, in order. */
   readonly requests: (key: string, entries: number) => readonly Words[];
 }
 
@@ -85,7 +87,7 @@ function keyOf(kind: Kind, entries: number): string {
   return `${kind}:${entries}`;
 }
 
-/** Adds entries in the order in which the store keeps them: each command then writes only a few pages. */
+/** Adds entries in storage order, so that each command writes only a few pages. */
 async function fill(
   client: Redis,
   { kind, size, names }: { readonly kind: Kind; readonly size: number; readonly names: readonly string[] },
@@ -108,7 +110,7 @@ async function fill(
   await Promise.all(Array.from({ length: fillsAtOnce }, addSome));
 }
 
-/** Sends a request again if it is refused: a busy node may do so for a moment. */
+/** Retries a failed request, because a busy node may briefly reject requests. */
 async function answered(send: () => Promise<unknown>): Promise<void> {
   for (let attempts = 1; ; attempts++) {
     try {
@@ -128,7 +130,7 @@ function namesInOrder(entries: number): readonly string[] {
   return hashes.sort((one, other) => one.hash - other.hash).map(({ name }) => name);
 }
 
-/** Requests a second. */
+/** Runs the load for `--seconds`, and returns the throughput in requests per second. */
 async function drive(clients: readonly Redis[], { kind, requests }: Load, entries: number): Promise<number> {
   const key = keyOf(kind, entries);
   const beganAtMs = performance.now();
@@ -148,7 +150,7 @@ async function drive(clients: readonly Redis[], { kind, requests }: Load, entrie
 
 async function compare(clients: readonly Redis[], load: Load): Promise<CollectionResults['loads'][number]> {
   const rounds: { readonly long: number; readonly short: number }[] = [];
-  // Code gets compiled in the first round, which does not count.
+  // The first round warms up the JIT compiler and is discarded.
   for (let count = 0; count <= Number(values.rounds); count++) {
     const speeds = { long: await drive(clients, load, long), short: await drive(clients, load, short) };
     if (count > 0) rounds.push(speeds);
@@ -168,7 +170,7 @@ async function compare(clients: readonly Redis[], load: Load): Promise<Collectio
   };
 }
 
-/** The resident memory of a node that has just started again. */
+/** Restarts the cluster, and returns the mean resident memory per node. */
 async function residentBytes(cluster: ThrowawayCluster): Promise<number> {
   for (const id of cluster.ids) await cluster.stop(id);
   await cluster.start();

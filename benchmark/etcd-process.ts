@@ -5,16 +5,16 @@ import { spawnSync } from 'node:child_process';
 import { freePorts } from '../src/server/local-cluster/free-ports.ts';
 import { startServer, textOf, type RunningServer } from './server-process.ts';
 
-/** etcd's own default of 2 GiB would refuse writes in the middle of a long run. */
+/** The storage quota. With the default of 2 GiB, etcd would start rejecting writes during a long run. */
 const quotaBytes = 8 * 1024 ** 3;
 
-/** The version that `etcd --version` reports; undefined without etcd. */
+/** The version that `etcd --version` reports; undefined if etcd is not installed. */
 export function etcdVersion(): string | undefined {
   const { stdout, status } = spawnSync('etcd', ['--version'], { encoding: 'utf8' });
   return status === 0 ? /Version: (\S+)/.exec(stdout)?.[1] : undefined;
 }
 
-/** Starts this many members with etcd's default settings, and waits until they have a leader. */
+/** Starts an etcd cluster with default settings apart from the quota, and waits until it has a leader. */
 export async function startEtcd(members: number): Promise<RunningServer> {
   const addresses = (await freePorts(members * 2)).map((port) => `http://127.0.0.1:${port}`);
   const [clients, peers] = [addresses.slice(0, members), addresses.slice(members)];

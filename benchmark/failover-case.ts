@@ -1,9 +1,9 @@
 /**
- * One case of the failover drill (`failover.ts`), in its own network. Prints its `CaseResult`.
+ * One case of the failover drill (`failover.ts`), run in its own network namespace. Prints its `CaseResult`.
  *
- * One client alternates between `INCR` and a `SET` of a new key. The fault hits the machine of its server, and lasts until the other
- * sentinels have chosen another master and the client has written for three more seconds. Then the machine comes back, and once it has
- * rejoined, all acknowledged writes are read from the master.
+ * One client alternates between `INCR` and a `SET` of a new key. The fault is injected on the master's machine. It lasts until the other
+ * sentinels have elected a new master and the client has written for three more seconds. The machine then recovers. Once it has rejoined,
+ * all acknowledged writes are read back from the master.
  */
 
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -23,7 +23,7 @@ import { serverPort, systems, type CaseResult, type System } from './failover-sy
 const ids = ['n1', 'n2', 'n3'];
 const writePauseMs = 10;
 const steadyMs = 3_000;
-/** Sentinels that split their votes try again after six minutes. */
+/** The timeout for each wait. It is long because sentinels retry a split vote only after six minutes. */
 const boundMs = 480_000;
 
 class Machines {
@@ -53,7 +53,7 @@ class Machines {
     for (const child of this.#processes.get(id) ?? []) child.kill(signal);
   }
 
-  /** The host that all these sentinels name, if each knows the other two. */
+  /** The master that the sentinels on `hosts` agree on; undefined if they disagree, or if any has not yet discovered both of its peers. */
   async namedBy(hosts: readonly string[]): Promise<string | undefined> {
     const asking = hosts.map((host) =>
       call(host, this.system.sentinelPort, 'SENTINEL', 'MASTER', 'mymaster'),
@@ -65,7 +65,7 @@ class Machines {
     return new Set(named).size === 1 ? named[0] : undefined;
   }
 
-  /** Waits until all agree on a master that has all its replicas. */
+  /** Waits until all sentinels agree on a master and both of its replicas are connected. Returns the master's host. */
   settled(): Promise<string> {
     return until('a master with two replicas', async () => {
       const master = await this.namedBy(this.hosts);
@@ -75,7 +75,7 @@ class Machines {
   }
 }
 
-/** Fails the case if the process exits without having been killed. */
+/** Starts a server process. The case fails if the process exits for any reason other than SIGKILL. */
 function startProcess([program, ...words]: readonly [string, ...string[]], cwd: string): ChildProcess {
   const child = spawn(program, words, { cwd, env: childEnvironment() });
   let output = '';
@@ -86,7 +86,9 @@ function startProcess([program, ...words]: readonly [string, ...string[]], cwd: 
   });
 }
 
-/** Has the timeouts of the manual, follows `+switch-master`, and reconnects at once. */
+/**
+ * The writing client. It uses the timeouts from docs/operations/high-availability.md, follows `+switch-master`, and reconnects immediately.
+ */
 class Writer {
   readonly counts: number[] = [];
   readonly keys: string[] = [];
@@ -115,7 +117,7 @@ class Writer {
     this.#redis.disconnect();
   }
 
-  /** A lost increment shows as a count that was returned twice, or that lies above the final one. */
+  /** Counts lost writes. An increment was lost if its result was returned twice, or exceeds the counter's final value. */
   async countLost(master: string): Promise<number> {
     const values = await call(master, serverPort, 'MGET', 'count', ...this.keys);
     if (!Array.isArray(values)) throw new Error(`the master can't be read: ${String(values)}`);
@@ -169,7 +171,7 @@ async function runCase(machines: Machines, fault: string): Promise<CaseResult> {
   return { acknowledged, lost: await writer.countLost(master), gapMs: Math.round(writer.gapMs) };
 }
 
-/** Redis' sentinels learn of replicas up to ten seconds after these have connected. */
+/** Whether the sentinels on `hosts` have discovered both replicas. In Redis, this takes up to ten seconds after a replica connects. */
 async function knowReplicas(hosts: readonly string[], { sentinelPort }: System): Promise<true | undefined> {
   const lists = await Promise.all(
     hosts.map((host) => call(host, sentinelPort, 'SENTINEL', 'REPLICAS', 'mymaster')),
@@ -184,7 +186,7 @@ async function until<Value>(what: string, look: () => Promise<Value | undefined>
   return value;
 }
 
-/** Resolves to the reply, or to the error. */
+/** Sends one command on a new connection. Resolves to the reply or to the error. */
 async function call(host: string, port: number, command: string, ...words: string[]): Promise<unknown> {
   const options = {
     protocol: 2,
@@ -204,7 +206,7 @@ if (system === undefined) throw new Error('run benchmark/failover.ts');
 if (isInsideOwnNetwork() && root !== undefined) {
   endWithOutside();
   console.log(JSON.stringify(await runCase(new Machines(system, root), fault)));
-  // The servers exit with their namespace.
+  // The servers exit when their namespace is destroyed.
   process.exit(0);
 }
 const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-failover-'));

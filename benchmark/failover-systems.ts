@@ -1,4 +1,4 @@
-/** The contestants of the failover drill. Each has three machines, with a server and a sentinel on every one. */
+/** The systems that the failover drill compares. Each system has three machines, and each machine runs a server and a sentinel. */
 
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,12 +17,12 @@ export interface CaseResult {
 
 export interface System {
   readonly name: string;
-  /** Whether its cases need so little CPU that they can run at the same time. */
+  /** Whether the system uses so little CPU that its cases can run concurrently. */
   readonly isLight: boolean;
   readonly sentinelPort: number;
   /** Prepares the folder of one machine, and returns the command lines of its processes. */
   commandsOf(machine: Machine): readonly (readonly string[])[];
-  /** Whether the master can fail over, by its `INFO`. */
+  /** Whether the master's `INFO` reply shows enough replicas for a failover. */
   isReplicated(info: string): boolean;
 }
 
@@ -49,7 +49,7 @@ const store: System = {
   isReplicated: (info) => info.includes('peers_up:2'),
 };
 
-/** Redis syncs every write, as the store does. */
+/** A Redis deployment with Sentinel. It fsyncs every write, as mini-dynamo does. */
 function redis(name: string, sentinelSettings: readonly string[]): System {
   const sentinelPort = 26_379;
   return {

@@ -1,11 +1,11 @@
 /**
- * The failover drill: how many acknowledged writes a Sentinel client loses when its server fails, and its longest gap between two
- * acknowledgements. It runs against the store, and against Redis with two replicas and three sentinels.
+ * The failover drill: measures how many acknowledged writes a Sentinel client loses when the master fails, and the longest gap between two
+ * acknowledgements. It runs against mini-dynamo, and against Redis with two replicas and three sentinels.
  *
  *   node benchmark/failover.ts [--rounds 3] [--only mini-dynamo]
  *
- * Each case is a process with its own network (`failover-case.ts`), so it needs Linux and the right to create namespaces. The
- * cases of Redis mostly wait, and run at the same time. Those of the store run one after the other, since nodes take CPU to start.
+ * Each case (`failover-case.ts`) runs in its own network namespace, so the drill needs Linux and permission to create namespaces. The Redis
+ * cases are mostly idle, so they run concurrently. The mini-dynamo cases run sequentially, because starting a node is CPU-intensive.
  */
 
 import { execFile } from 'node:child_process';

@@ -1,8 +1,8 @@
 /**
- * Measures the gaps that clients of key groups see when a node fails, and the time until that node is in sync again.
+ * Measures how long requests to key groups (keys that share a `{tag}`) stall when a node fails, and how long that node takes to catch up.
  *
- * Four groups share the data. Each client asks one node to count or to read; after an error, or a second without an answer,
- * it asks the next one. A gap is the time from the first attempt of a request to its answer.
+ * The data is spread over four groups. Each client sends `INCR` and `GET` to one node. After an error or a one-second timeout, it retries
+ * on the next node. A "gap" is the time from a request's first attempt to its reply.
  *
  *   node benchmark/group-faults.ts [--mb 400] [--value-bytes 4096] [--clients 24] [--fill-seconds 45]
  */
@@ -33,9 +33,9 @@ const { values } = parseArgs({
 });
 const mebibyte = 2 ** 20;
 const value = 'v'.repeat(Number(values['value-bytes']));
-/** Values of one command while data are written. */
+/** The number of values per `MSET` when loading data. */
 const valuesAtOnce = Math.max(1, Math.floor(mebibyte / 4 / value.length));
-/** The groups, and how many values each has. */
+/** The number of values in each group, by tag. */
 const groups = new Map([1, 2, 3, 4].map((number) => [`{group${number}}`, 0]));
 
 const giveUpAfterMs = 1_000;
@@ -45,10 +45,10 @@ const retryPauseMs = 20;
 
 const started = new Started();
 const { cluster } = await started.start(() => startStore(3));
-/** Clients start at these nodes; a node that joins later gets no clients. */
+/** The nodes that clients connect to. A node that joins later gets no clients. */
 const homes = cluster.nodes;
 
-/** A client that gives up at once. */
+/** Creates a client that never retries or reconnects. */
 function clientOf(node: number): Redis {
   const { id } = homes[node % homes.length] ?? { id: 'n1' };
   return redisClient(cluster.node(id), {
@@ -60,14 +60,14 @@ function clientOf(node: number): Redis {
   });
 }
 
-/** Clients that send one request after the other until `end`. */
+/** A set of clients, each of which sends one request at a time until `end` is called. */
 class Load {
   readonly #latencies = latencies();
   readonly #gapsMs = homes.map(() => 0);
   readonly #beganAtMs = performance.now();
   readonly #clients: readonly Promise<void>[];
   #requests = 0;
-  /** Failures after which a client asked the next node, by kind. */
+  /** The number of failures that made a client switch to the next node, by kind of error. */
   readonly #failures = new Map<string, number>();
   #isOver = false;
 
@@ -106,7 +106,7 @@ class Load {
     client.disconnect();
   }
 
-  /** Sums up what the clients saw; `failed` is the node that was killed, stopped or cut off. */
+  /** Stops the clients and summarises their results. `failed` is the id of the node that was killed or paused. */
   async end(failed?: string): Promise<string> {
     this.#isOver = true;
     await Promise.all(this.#clients);
@@ -123,13 +123,13 @@ class Load {
   }
 }
 
-/** Adds values to all groups; returns how many MiB were written within the time. */
+/** Adds values to all groups, and returns the number of MiB written within `limitMs`. */
 async function write(mebibytes: number, limitMs: number): Promise<number> {
   const endMs = performance.now() + limitMs;
   const each = (mebibytes * mebibyte) / groups.size / value.length;
   const written = await Promise.all(
     Array.from(groups.keys(), async (group, index) => {
-      // n3 may be down.
+      // Use only n1 and n2, because n3 may be down.
       const client = redisClient(cluster.node(index % 2 === 0 ? 'n1' : 'n2'), { maxRetriesPerRequest: null });
       let added = 0;
       while (added < each && performance.now() < endMs) {
@@ -150,7 +150,7 @@ async function write(mebibytes: number, limitMs: number): Promise<number> {
   return Math.round((written.reduce((sum, added) => sum + added, 0) * value.length) / mebibyte);
 }
 
-/** Whether a node is in sync with the others, vouches for its partitions, and has no pending hints. */
+/** Whether a node has recovered: it is in sync with its peers, it is authoritative for its partitions, and no hints for it are pending. */
 async function isInSync(id: string): Promise<boolean> {
   const pages = cluster.nodes.map(({ address: { host, port } }) =>
     textOf(new URL(`http://${host}:${port}/debug/figures`)),

@@ -1,6 +1,6 @@
 /**
- * Idle messages per node, and the time until all nodes know of a dead one, in the simulator. The cluster has a cache and a client
- * that tracks keys. The results repeat exactly.
+ * Uses the simulator to measure the message rate per node in an idle cluster, and the time until all nodes detect a dead node. The cluster
+ * has a cache, and one client with key tracking enabled. The results are deterministic.
  *
  *   npx node benchmark/idle-traffic.ts 3 9 30 100
  */
@@ -8,7 +8,7 @@
 import { playCounted } from '../test/support/sim/counted-cluster.ts';
 
 const sizes = process.argv.slice(2).map(Number);
-/** Includes one raise of the tombstone floors. */
+/** The measurement period. It is long enough to include one advance of the tombstone GC watermark. */
 const countedMicros = 60e6;
 
 console.log(

@@ -1,23 +1,23 @@
-/** Latencies, counted in microseconds by Node's histogram: percentiles are accurate to three digits, however long the tail. */
+/** Records latencies in microseconds in a Node histogram. Percentiles are accurate to three significant digits, however long the tail. */
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 
 import type { Latency } from './suite/results.ts';
 import { round } from './suite/spread.ts';
 
-/** A day. */
+/** The highest recordable latency: one day. */
 const highestUs = 86_400_000_000;
 
 export function latencies(): RecordableHistogram {
   return createHistogram({ lowest: 1, highest: highestUs, figures: 3 });
 }
 
-/** Counts a latency; the histogram takes whole microseconds from 1 on. */
+/** Records a latency. The histogram accepts only positive integers, so the value is rounded to at least 1 µs. */
 export function countMs(histogram: RecordableHistogram, latencyMs: number): void {
   histogram.record(Math.max(1, Math.round(latencyMs * 1_000)));
 }
 
-/** The percentiles that results report, in milliseconds. */
+/** The percentiles that benchmark results include, in milliseconds. */
 export function percentilesOf(histogram: RecordableHistogram): Latency {
   const ms = (percentile: number): number => round(histogram.percentile(percentile) / 1_000, 3);
   return { p50: ms(50), p90: ms(90), p99: ms(99), p999: ms(99.9), max: round(histogram.max / 1_000, 3) };

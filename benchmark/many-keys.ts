@@ -1,13 +1,15 @@
 /**
- * Measures what grows with the number of keys, on one serving node: background reads, checkpoints, restarts, listings, `INFO`,
- * stalls of the event loop and memory.
+ * Measures the costs that grow with the number of keys, on one running node: background reads, checkpoints, restarts, listings, `INFO`,
+ * event loop stalls and memory.
  *
- * The keys are written straight to the store: sessions of 100 bytes with a TTL of 30 days, and ten keys under `cart/`. The node
- * has the default settings, except that it does not scrub, and its floor lags by 5 s, so that keys expire within the run.
+ * The keys are written straight to the store: sessions of 100 bytes with a TTL of 30 days, and ten keys under `cart/`. The node uses
+ * default settings, with two exceptions. Scrubbing is off, and the floor (the tombstone GC watermark) lags by only 5 s, so that expired
+ * keys are collected during the run.
  *
  *   node benchmark/many-keys.ts --keys 10000000
  *
- * Ten million keys take 4 GB of disk. `--floor-seconds` shortens the rounds of the floor, and the run, but adds to the CPU share.
+ * Ten million keys take 4 GB of disk. `--floor-seconds` sets how often the floor advances. A lower value shortens the run, but raises the
+ * measured CPU usage.
  */
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -80,7 +82,7 @@ async function fill(dataDirectory: string): Promise<void> {
   await store.close();
 }
 
-/** The rows of the table, on a node that serves. Each records the stalls during its measurement. */
+/** Measures the rows of the results table on a running node, one per method. Also records the longest event loop stall in each phase. */
 class Rows {
   readonly #node: ProbedNode;
   readonly #stalls = new Map<string, { cpuMs: number; wallMs: number }>();
@@ -99,7 +101,7 @@ class Rows {
     return report;
   }
 
-  /** Reads, CPU time and wall time of some work. */
+  /** Runs `work`, and returns the node's disk reads and CPU time, and the elapsed time. */
   async #cost(
     phase: string,
     work: () => Promise<unknown>,
@@ -137,7 +139,7 @@ class Rows {
       for (let count = 0; count < 500; count++) await this.#node.send([['INFO']]);
     });
     await this.#cost('INFO', async () => {
-      // Expiries are spread over ten seconds, so that they do not all expire in one raise of the tombstone floor.
+      // Spread the `INFO` calls over ten seconds, so that one advance of the floor cannot slow them all.
       for (let count = 0; count < 200; count++) {
         const beganMs = performance.now();
         if ((await this.#node.send([['INFO']])) > 0) throw new Error('INFO failed');
@@ -149,7 +151,7 @@ class Rows {
     return `median ${sorted[100]} ms, fastest tenth ${sorted[20]} ms`;
   }
 
-  /** The reads and the CPU include the writes of the keys that expire. */
+  /** Measures the cost of collecting expired keys. The disk reads and CPU time include the cost of writing those keys. */
   async expiry(): Promise<string> {
     const collected = async (): Promise<number> =>
       (await this.#node.json<{ collected_keys: number }>('/debug/floor')).collected_keys;
@@ -174,15 +176,15 @@ class Rows {
         if ((await this.#node.send(commands)) === 0) from += commands.length;
       }
     });
-    // The sweep reads each collection once, within ten seconds after it has changed.
+    // Wait for the background sweep, which reads each collection once within ten seconds of a change.
     await this.#cost('sweep of hashes', () => sleep(15_000));
     const { reads, cpuMs, ms } = await this.#cost('idle', () => sleep(21_000));
     return `${count} hashes of 11 KB: ${reads} reads in ${round(ms / 1_000, 0)} s, ${round((100 * cpuMs) / ms, 1)} % of a core`;
   }
 
   /**
-   * Nine of ten writes overwrite a key among the first 5%, so compaction runs too. The tenth adds a key. It writes
-   * until a checkpoint is complete, and then until the next one is nearly due.
+   * Measures checkpoint bytes per byte of log. It writes until a checkpoint completes, and then until the next checkpoint is nearly due.
+   * Nine in ten writes overwrite one of the first 5% of the keys, so that compaction also runs. The other writes add new keys.
    */
   async checkpoints(): Promise<{ readonly text: string; readonly last: ProbeReport }> {
     const random = new SystemRandom();
@@ -228,7 +230,7 @@ async function measure(folder: string, port: number): Promise<void> {
     const [ms, report] = [performance.now() - beganMs, await node.report()];
     return { node, report, took: `${round(ms / 1_000, 1)} s (${round(report.cpuMs / 1_000, 1)} s of CPU)` };
   };
-  // At its first start the node fills the compile cache, and the cluster reaches its compatibility level.
+  // The first start is not measured, because the node must fill the compile cache and reach the latest compatibility level.
   const first = await start();
   while ((await first.node.json<{ level: number }>('/cluster')).level < latestLevel) await sleep(100);
   await first.node.stop('SIGTERM');

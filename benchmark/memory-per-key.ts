@@ -1,9 +1,9 @@
 /**
- * Measures the memory that a key takes on a node, and the latency of reads among many keys.
+ * Measures a node's memory use per key, and its read latency when it holds many keys.
  *
- * For each number of keys a separate process writes them all to a store (`--fill`), and reports the growth of its resident memory after a
- * garbage collection. Then nodes are started normally on that data. The node with the fewest keys is the baseline for the others, before
- * and after reads. The reads of all nodes alternate.
+ * For each key count, a separate process (`--fill`) writes the keys to a store, and reports the growth of its resident memory after a
+ * garbage collection. Then nodes are started normally on that data. Their memory is compared with the node that has the fewest keys, both
+ * before and after a read load. The read runs alternate between the nodes.
  *
  *   node benchmark/memory-per-key.ts --keys 100000,5000000 --pairs 3 --json memory-per-key.json
  */
@@ -45,9 +45,9 @@ const { values } = parseArgs({
     pairs: { type: 'string', default: '3' },
     duration: { type: 'string', default: '3' },
     json: { type: 'string' },
-    /** The folder of the data, which a later run uses again. A temporary one by default. */
+    /** The data folder, which later runs can reuse. Defaults to a temporary folder. */
     folder: { type: 'string' },
-    /** Only writes `--keys` keys to this data directory. */
+    /** If set, the program only writes `--keys` keys to this data directory, and exits. */
     fill: { type: 'string' },
   },
 });
@@ -71,7 +71,7 @@ async function fill(dataDir: string, keys: number): Promise<Filled> {
     observer: silentObserver,
     checksum: zlibChecksum,
     partitions: partitionsFor(1, defaultVnodes),
-    // Only memory is measured; waiting for the disk would take longer.
+    // Skip fsync to save time, since only memory is measured.
     durability: { mode: 'never' },
   });
   store.followLevel(latestLevel);
@@ -87,7 +87,7 @@ async function fill(dataDir: string, keys: number): Promise<Filled> {
   };
   const writeAll = async (until: number): Promise<void> =>
     void (await Promise.all(Array.from({ length: inFlight }, () => write(until))));
-  // Compiled code and buffers must not count toward the cost of a key.
+  // Write some keys before taking the baseline, so that compiled code and buffers do not count towards the cost per key.
   const before = Math.min(50_000, keys);
   await writeAll(before);
   const base = residentAfterCollection();
@@ -106,7 +106,7 @@ function residentAfterCollection(): number {
   return process.memoryUsage.rss();
 }
 
-/** Fills a folder in its own process, unless that has been done. */
+/** Fills a data directory in a child process, or reuses the result of an earlier run. */
 async function filledFolder(folder: string, keys: number): Promise<Filled> {
   const told = join(folder, `${keys}.json`);
   if (!existsSync(told)) {
@@ -126,7 +126,7 @@ async function filledFolder(folder: string, keys: number): Promise<Filled> {
   return JSON.parse(await readFile(told, 'utf8')) as Filled;
 }
 
-/** Starts a node on the written data. */
+/** Starts a node on a filled data directory. */
 async function startNode(dataDir: string): Promise<RunningServer> {
   const [port = 0] = await freePorts(1);
   const url = new URL(`http://127.0.0.1:${port}`);
@@ -143,7 +143,7 @@ async function startNode(dataDir: string): Promise<RunningServer> {
 interface Figures extends Filled {
   readonly keys: number;
   readonly readyMs: number;
-  /** Memory of the node once it is ready, and after reads. */
+  /** The node's resident memory when it becomes ready, and after the read load. */
   readonly startedBytes: number;
   readonly readBytes: number;
   readonly reads: readonly Run[];
@@ -175,7 +175,7 @@ async function compare(folder: string, counts: readonly number[]): Promise<reado
       });
     }
     const bench = { loaders, profile: { repeats: 0 }, say: () => undefined };
-    // Once to warm the page cache: disk speed is not measured here.
+    // Run once to warm the page cache, so that disk speed does not affect the results.
     await measureAlternately(bench, plans, 1);
     const points = await measureAlternately(bench, plans, Number(values.pairs));
     return nodes.map((node, index) => ({
@@ -188,7 +188,10 @@ async function compare(folder: string, counts: readonly number[]): Promise<reado
   }
 }
 
-/** Bytes for each key, beyond the node with the fewest keys. Less than a million more keys would be too few to measure. */
+/**
+ * Computes memory per key. `started` and `read` are relative to the node with the fewest keys. They are NaN if the two nodes differ by
+ * fewer than a million keys, which is too few to measure.
+ */
 function perKey(figures: readonly Figures[], { keys, ...node }: Figures): object {
   const [base = { ...node, keys }] = figures;
   const further = keys - base.keys < 1_000_000 ? Number.NaN : keys - base.keys;

@@ -1,4 +1,4 @@
-/** A cluster of NATS with a replicated key-value bucket to compare with the store. Needs Debian's nats-server. */
+/** A NATS cluster with a replicated key-value bucket, to compare with mini-dynamo. Needs Debian's nats-server. */
 
 import { spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
@@ -11,13 +11,13 @@ const host = '127.0.0.1';
 const answerWithinMs = 2_000;
 const settings = join(import.meta.dirname, 'nats.conf');
 
-/** The version that `nats-server --version` reports; undefined without NATS. */
+/** The version that `nats-server --version` reports; undefined if NATS is not installed. */
 export function natsVersion(): string | undefined {
   const { stdout, status } = spawnSync('nats-server', ['--version'], { encoding: 'utf8' });
   return status === 0 ? /v(\d\S*)/.exec(stdout)?.[1] : undefined;
 }
 
-/** Starts so many servers and makes a bucket with a replica on each. */
+/** Starts `members` servers, and creates a bucket with a replica on each. */
 export async function startNats(members: number, bucket: string): Promise<RunningServer> {
   const ports = await freePorts(members * 2);
   const clientPorts = ports.slice(0, members);
@@ -43,7 +43,7 @@ export async function startNats(members: number, bucket: string): Promise<Runnin
   });
 }
 
-/** Makes the stream behind a bucket, with the settings that the clients of NATS give it. False while the servers refuse. */
+/** Creates the stream that backs a bucket, with the settings that NATS clients use. Returns false if the cluster is not ready yet. */
 async function makeBucket(port: number, bucket: string, replicas: number): Promise<boolean> {
   const stream = {
     name: `KV_${bucket}`,

@@ -1,13 +1,14 @@
 /**
  * Sends three times as many requests as the cluster can serve, and measures goodput and recovery time.
  *
- * Each round finds the peak in a closed loop, runs half of it in an open loop (the normal load), sends three times
- * the peak with clients that time out and try again, then half again, second by second, until p99 is below twice
- * the normal (or 20 ms). Goodput is reported as a share of the round's own peak. Nothing is asserted.
+ * Each round first finds the peak throughput in a closed loop. It then runs an open loop at half the peak, which is the normal load. Next
+ * it sends three times the peak, from clients that time out and retry. Finally it returns to the normal load, and checks every second
+ * whether p99 is below twice its normal value (or below 20 ms). Goodput is reported as a share of the round's own peak. Nothing is
+ * asserted.
  *
- * On a machine with few cores the driver takes CPU from the nodes, and more of it the more it sends: so the nodes
- * are pinned to one core and the driver to another (`--node-cores`, `--driver-core`; empty for not at all). Other programs take CPU from
- * both; CPU per reply is least affected by that. A slow disk is not overload: TMPDIR=/dev/shm excludes it.
+ * On a machine with few cores, the driver competes with the nodes for CPU, especially at high rates. So the nodes are pinned to one core
+ * and the driver to another (`--node-cores`, `--driver-core`; an empty value disables pinning). Other programs still compete with both, but
+ * have the least effect on CPU time per reply. To rule out a slow disk, set TMPDIR=/dev/shm.
  *
  *   node benchmark/overload.ts --rounds 3 --json overload.json
  */
@@ -29,13 +30,13 @@ import { startVersion } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
   options: {
-    // The program of another checkout, to compare with.
+    // The mini-dynamo entry point to run. Point it at another checkout to compare versions.
     program: { type: 'string', default: mainPath() },
     nodes: { type: 'string', default: '3' },
     rounds: { type: 'string', default: '3' },
     'node-cores': { type: 'string', default: '0' },
     'driver-core': { type: 'string', default: '1' },
-    // The peak is the best of these.
+    // The connection counts to try. The highest throughput among them is the peak.
     'peak-connections': { type: 'string', default: '64,192,768' },
     times: { type: 'string', default: '3' },
     'overload-seconds': { type: 'string', default: '10' },
@@ -49,7 +50,7 @@ const { values } = parseArgs({
   },
 });
 
-/** p99 below this is always normal: a timer and an fsync. */
+/** A p99 below this value always counts as normal. It allows for one timer and one fsync. */
 const normalMsMin = 20;
 const recoverySecondsMax = 10;
 const load = { keys: Number(values.keys), valueBytes: Number(values['value-bytes']) };
@@ -62,9 +63,9 @@ interface Round {
   readonly peak: Run;
   readonly normal: Run;
   readonly overloaded: Run;
-  /** Answers while overloaded, as a share of the peak. */
+  /** Goodput under overload, as a fraction of the peak. */
   readonly share: number;
-  /** Seconds at half the peak until p99 was normal again. */
+  /** The one-second runs at half the peak that follow the overload, until p99 is back to normal. */
   readonly after: readonly Run[];
 }
 
@@ -123,7 +124,7 @@ try {
     return measureRun(contestant, spec, { loaders, round: rounds.length });
   };
   await fillKeys({ loaders }, contestant, { to: load.keys, valueBytes: load.valueBytes });
-  // Code gets compiled.
+  // Warm up the JIT compiler.
   await drive(192, 6);
   while (rounds.length < Number(values.rounds)) {
     const played = await playRound(drive);

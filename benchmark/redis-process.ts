@@ -1,6 +1,6 @@
 /**
- * Redis servers to compare with the store. Debian's redis-tools are enough: the server is there as `redis-check-rdb` and
- * chooses its mode by the name that it is invoked with.
+ * Redis servers to compare with mini-dynamo. Debian's redis-tools package is enough: its `redis-check-rdb` is the server binary, and runs
+ * as a server when invoked as `redis-server`.
  */
 
 import { spawnSync } from 'node:child_process';
@@ -11,7 +11,7 @@ import { startServer, type RunningServer } from './server-process.ts';
 
 const host = '127.0.0.1';
 
-/** The version that `redis-server --version` tells; undefined without Redis. */
+/** The version that `redis-server --version` reports; undefined if Redis is not installed. */
 export function redisVersion(): string | undefined {
   const { stdout, status } = spawnSync(redisProgram(), ['--version'], {
     argv0: 'redis-server',
@@ -20,17 +20,17 @@ export function redisVersion(): string | undefined {
   return status === 0 ? /v=(\S+)/.exec(stdout)?.[1] : undefined;
 }
 
-/** One server without replicas, which keeps everything in memory. */
+/** Starts a single server with no replicas and no persistence. */
 export async function startRedis(): Promise<RunningServer> {
   return await startServers(1, ['--save', '', '--appendonly', 'no']);
 }
 
-/** A primary with two replicas, all of which fsync every write: with `WAIT 1` the nearest to a quorum of two. */
+/** Starts a primary and two replicas, all of which fsync every write. With `WAIT 1`, this is the closest Redis gets to a quorum of two. */
 export async function startDurableRedis(): Promise<RunningServer> {
   return await startServers(3, ['--save', '', '--appendonly', 'yes', '--appendfsync', 'always']);
 }
 
-/** The first server is the primary, and gets the requests. */
+/** The first server is the primary, and receives all requests. */
 async function startServers(count: number, settings: readonly string[]): Promise<RunningServer> {
   const ports = await freePorts(count);
   const [primary = 0] = ports;
@@ -55,7 +55,7 @@ export function redisProgram(): string {
   return spawnSync('redis-server', ['--version']).status === 0 ? 'redis-server' : 'redis-check-rdb';
 }
 
-/** The answer of a server to `INFO replication`; empty while it is silent. */
+/** The server's reply to `INFO replication`; empty if the server is unreachable. */
 async function replicationOf(port: number): Promise<string> {
   const socket = connect(port, host);
   let answer = '';

@@ -1,6 +1,6 @@
 /**
- * Servers to measure. Each keeps its data in a folder that is thrown away, and exits with the program that started it, also
- * when that is interrupted.
+ * Starts the servers to be measured. Each stores its data in a temporary folder. The servers are stopped when the benchmark finishes or is
+ * interrupted.
  */
 
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -15,7 +15,7 @@ import { waitUntil } from '../src/program/wait-until.ts';
 export interface RunningServer {
   readonly urls: readonly URL[];
   readonly pids: readonly number[];
-  /** The folder of its data; undefined for a server that keeps none. */
+  /** The server's data folder; undefined if it has none. */
   readonly folder?: string;
   stop(): Promise<void>;
 }
@@ -23,13 +23,13 @@ export interface RunningServer {
 export interface ServerPlan {
   readonly urls: readonly URL[];
   readonly program: string;
-  /** The name that the program is called by, where that decides which one it is. */
+  /** Overrides `argv[0]`, for a program that chooses its mode by the name that it is invoked with. */
   readonly argv0?: string;
   readonly env?: NodeJS.ProcessEnv;
-  /** The arguments for each process; each runs in its own folder. */
+  /** The arguments of each process. Every process runs in its own folder. */
   readonly processes: readonly (readonly string[])[];
   isReady(): Promise<boolean>;
-  /** Advice for a server that does not get ready. */
+  /** Advice to include in the error if the server does not become ready. */
   readonly hint: string;
 }
 
@@ -56,7 +56,7 @@ export async function startServer(plan: ServerPlan): Promise<RunningServer> {
   return { urls, pids: children.flatMap(({ pid }) => (pid === undefined ? [] : [pid])), folder, stop };
 }
 
-/** The bare `node:http` server. */
+/** Starts the baseline `node:http` server. */
 export async function startBareServer(): Promise<RunningServer> {
   const [port = 0] = await freePorts(1);
   const url = new URL(`http://127.0.0.1:${port}`);
@@ -69,7 +69,7 @@ export async function startBareServer(): Promise<RunningServer> {
   });
 }
 
-/** The answer of a server as text; empty while it is silent. */
+/** Fetches `url` and returns the response body; empty if the request fails. */
 export async function textOf(url: URL): Promise<string> {
   return await fetch(url).then(
     (answer) => answer.text(),
@@ -77,7 +77,7 @@ export async function textOf(url: URL): Promise<string> {
   );
 }
 
-/** Asks a process to exit, and kills it after ten seconds. Accepts a process that never started. */
+/** Sends SIGTERM, then SIGKILL after ten seconds. Does nothing if the process is not running. */
 async function endProcess(child: ChildProcess): Promise<void> {
   if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
   const ended = once(child, 'exit');
@@ -91,7 +91,7 @@ interface Stoppable {
   stop(): Promise<void>;
 }
 
-/** Servers and load generators of a program: stopped by `stop`, and when the program is interrupted. */
+/** Tracks the servers and load generators that a benchmark starts. Stops them all on `stop`, SIGINT or SIGTERM. */
 export class Started {
   readonly #started: Promise<Stoppable>[] = [];
 

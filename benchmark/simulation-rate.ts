@@ -1,11 +1,11 @@
 /**
- * `npm run sim:rate`: how fast simulations run on one core, in seconds of CPU time, so that neighbours do not count.
+ * `npm run sim:rate`: measures how fast simulations run on one core. It uses CPU time, so other processes do not affect the result.
  *
  *   node benchmark/simulation-rate.ts [--rounds 5] [--seeds 40] [--json out.json]
  *
- * Two mixes: the plans that seeds draw, as CI plays them, and five nodes under the ordinary workload
- * (`src/sim/plans/ordinary-plan.ts`). Each round plays other seeds; the table shows the median round, the slowest and the
- * fastest. Bars: 3,000 client operations and 300 simulated seconds a second.
+ * It measures two mixes: random plans generated from the seed, as in CI, and five nodes under the ordinary workload
+ * (`src/sim/plans/ordinary-plan.ts`). Each round uses different seeds. The table shows the median, slowest and fastest rounds. The targets
+ * are 3,000 client operations and 300 simulated seconds per CPU second.
  */
 
 import { writeFileSync } from 'node:fs';
@@ -41,11 +41,11 @@ const mixes: readonly { readonly name: string; readonly plan: SwarmPlan | undefi
   { name: 'five nodes, ordinary workload', plan: ordinaryPlan },
 ];
 
-// The first seeds are slower, until the code is compiled.
+// Warm up the JIT compiler.
 await play(1, Math.min(seeds, 10), undefined);
 const results = new Map<string, Round[]>();
 for (let round = 0; round < rounds; round++) {
-  // Mixes alternate, so that a machine that grows slower grows slower for all.
+  // Alternate between the mixes, so that a slowdown of the machine affects them equally.
   for (const { name, plan } of mixes) {
     const measured = await play(1 + round * seeds, seeds, plan);
     results.set(name, [...(results.get(name) ?? []), measured]);
@@ -78,7 +78,7 @@ async function play(from: number, count: number, plan: SwarmPlan | undefined): P
   };
 }
 
-/** The median, and in brackets the minimum and the maximum. */
+/** Formats the median, followed by the minimum and maximum in brackets. */
 function textOf(figures: readonly number[]): string {
   const { median = 0, min = 0, max = 0 } = spreadOf(figures) ?? {};
   const show = (figure: number): string =>

@@ -1,6 +1,6 @@
 /**
- * Preloaded into the node that many-keys.ts measures. It counts disk reads and writes, and times the event loop. On SIGUSR2 it
- * writes one line of JSON to descriptor 3.
+ * Preloaded into the node that many-keys.ts measures. It counts disk reads and writes, and times the event loop. On SIGUSR2 it writes one
+ * line of JSON to file descriptor 3.
  */
 
 import { writeSync } from 'node:fs';
@@ -12,12 +12,12 @@ export interface ProbeReport {
   readonly reads: number;
   readonly cpuMs: number;
   readonly residentBytes: number;
-  /** Growth of the log, now and when the last checkpoint began. */
+  /** Total bytes appended to the log: so far, and at the start of the last checkpoint. */
   readonly logBytes: number;
   readonly logBytesAtCheckpoint: number;
   readonly checkpointBytes: number;
   readonly isCheckpointing: boolean;
-  /** The longest time between two ticks since the last report: CPU time of the main thread, and wall time. */
+  /** The longest interval between two timer ticks since the last report, in main-thread CPU time and in wall time. */
   readonly stallCpuMs: number;
   readonly stallWallMs: number;
 }
@@ -40,7 +40,7 @@ function count(file: DiskFile, path: string): void {
     read: (...place) => (counts.reads++, read(...place)),
     readSync: (...place) => (counts.reads++, readSync(...place)),
     write: (chunks, position) => {
-      // Batches overwrite the zeros that were written ahead of them.
+      // Count only file growth. The log is preallocated with zeros and then overwritten, so its bytes would otherwise count twice.
       const until = chunks.reduce((sum, { length }) => sum + length, position);
       const grown = Math.max(0, until - Math.max(end, position));
       end = Math.max(end, until);

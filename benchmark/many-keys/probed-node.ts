@@ -1,4 +1,4 @@
-/** One real node with the probe of node-probe.ts, and a Redis connection that costs little CPU. */
+/** A real node process with node-probe.ts preloaded, and a minimal Redis client that uses little CPU. */
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,7 +19,7 @@ export class ProbedNode {
   readonly #reports: AsyncIterator<string, undefined>;
   #socket: Socket | undefined;
 
-  /** `folder` has the nodes file, and the data directory `n1`. */
+  /** `folder` contains nodes.json and the data directory `n1`. */
   constructor(folder: string, port: number) {
     const probe = ['--import', join(import.meta.dirname, 'node-probe.ts')];
     const serve = ['serve', '--id', 'n1', '-c', join(folder, 'nodes.json'), '-d', join(folder, 'n1')];
@@ -50,7 +50,7 @@ export class ProbedNode {
     return (await response.json()) as Answer;
   }
 
-  /** Sends commands of ASCII words in one pipeline, and waits for all replies. Returns the number of errors among them. */
+  /** Sends the commands in one pipeline, waits for all replies, and returns the number of errors. Arguments must be ASCII. */
   async send(commands: readonly (readonly string[])[]): Promise<number> {
     const socket = (this.#socket ??= connect(Number(this.url.port), '127.0.0.1')
       .setEncoding('latin1')

@@ -1,4 +1,4 @@
-/** The helpers of every section, and their common loop: rounds in which the servers alternate. */
+/** Helpers shared by all sections of the benchmark suite, including the main loop, which measures the servers alternately in rounds. */
 
 import type { RunningServer } from '../server-process.ts';
 import type { Contestant, RunningContestant } from './contestants.ts';
@@ -11,28 +11,28 @@ import { spreadOf } from './spread.ts';
 
 export interface Bench {
   readonly profile: Profile;
-  /** The running servers; sections that need another size start their own. */
+  /** The running servers under test. A section that needs a different cluster size starts its own servers. */
   readonly contestants: readonly RunningContestant[];
   readonly loaders: LoaderPool;
-  /** Whether a section may start this one itself: it was asked for, and its program is there. */
+  /** Whether a section may start this contestant: it must be selected for the run, and its program must be installed. */
   readonly canRun: (contestant: Contestant) => boolean;
   /** Starts a server. The suite stops it at the end, unless the section has stopped it earlier. */
   readonly start: (start: () => Promise<RunningServer>) => Promise<RunningServer>;
   readonly say: (line: string) => void;
 }
 
-/** The helpers that a measurement needs; programs that start their own servers use them too. */
+/** The subset of `Bench` that a measurement needs. Standalone benchmarks that start their own servers also provide it. */
 export interface Measuring extends Pick<Bench, 'loaders' | 'say'> {
   readonly profile: Pick<Profile, 'repeats'> & Partial<Pick<Profile, 'peerBytesEvery'>>;
 }
 
-/** Waits for servers that start side by side. Throws only once every start has settled, so that all can be stopped. */
+/** Waits for servers that are starting concurrently. Throws only after every start has settled, so that all servers can be stopped. */
 export async function allStarted<Server>(starting: readonly Promise<Server>[]): Promise<Server[]> {
   await Promise.allSettled(starting);
   return await Promise.all(starting);
 }
 
-/** A point to be measured: one contestant, one load. */
+/** A data point to measure: one server under one load. */
 export interface PointPlan {
   readonly contestant: RunningContestant;
   readonly operation: string;
@@ -40,10 +40,10 @@ export interface PointPlan {
   readonly spec: RunSpec;
 }
 
-/** Short values, as in most benchmarks. */
+/** The default value size. Most benchmarks use values this small. */
 export const shortValueBytes = 100;
 
-/** The load of most sections: short values, a closed loop, and the profile's connections, keys and times. */
+/** The load that most sections use: small values in a closed loop, with the profile's connection count, key count and durations. */
 export function usualLoad({ profile }: Bench): Omit<RunSpec, 'mix'> {
   const { usualConnections: connections, keys, warmUpMs, runMs: durationMs } = profile;
   const pace = { kind: 'closed' } as const;
@@ -53,7 +53,7 @@ export function usualLoad({ profile }: Bench): Omit<RunSpec, 'mix'> {
 /** A run is repeated if other programs used at least this many cores during it. */
 const disturbedCores = 0.25;
 
-/** Half reads, half updates, of evenly drawn keys. */
+/** Half reads and half updates, on uniformly distributed keys. */
 export const halfReads: Mix = { distribution: 'uniform', shares: { read: 0.5, update: 0.5 } };
 const warmUpKeys = 1_000;
 
@@ -66,7 +66,7 @@ export async function warmUp(bench: Bench, contestant: RunningContestant): Promi
   await measureRun(contestant, spec, { loaders: bench.loaders, round: 0 });
 }
 
-/** Measures loads of single requests side by side. */
+/** Measures the plans alternately, running each plan's `spec` once per round. */
 export async function measureAlternately(
   bench: Measuring,
   plans: readonly PointPlan[],
@@ -79,8 +79,8 @@ export async function measureAlternately(
 }
 
 /**
- * Measures points side by side: each round runs every point once and begins with another one, so a busy moment of the
- * machine hits neighbours alike.
+ * Measures data points alternately. Each round runs every point once, and the starting point rotates, so that background load on the
+ * machine affects all points about equally.
  */
 export async function alternately<Plan extends Omit<PointPlan, 'spec'>>(
   bench: Measuring,
@@ -106,7 +106,10 @@ export async function alternately<Plan extends Omit<PointPlan, 'spec'>>(
   return points;
 }
 
-/** A run is repeated if other programs disturbed it. That depends on their CPU use, never on the result. */
+/**
+ * Repeats a run if other programs disturbed it, and returns the least disturbed run. The choice depends only on their CPU use, never on the
+ * measured result.
+ */
 async function measureCalmly(bench: Measuring, measure: () => Promise<Run>): Promise<Run> {
   let calmest = await measure();
   for (let attempt = 1; attempt <= bench.profile.repeats && isDisturbed(calmest); attempt++) {
@@ -116,17 +119,17 @@ async function measureCalmly(bench: Measuring, measure: () => Promise<Run>): Pro
   return calmest;
 }
 
-/** Whether other programs used more of the machine than an idle desktop does. */
+/** Whether other programs used more CPU during the run than an idle desktop does. */
 function isDisturbed({ neighbourCores }: Run): boolean {
   return (neighbourCores ?? 0) > disturbedCores;
 }
 
-/** Operations a second in the median run of a point. */
+/** Operations per second in the median run of a data point. */
 export function capacityOf(point: Point): number {
   return spreadOf(point.runs.map(({ operationsPerSecond }) => operationsPerSecond))?.median ?? 0;
 }
 
-/** Puts the keys from `from` up to `to`; throws when a server does not take them. */
+/** Writes the keys from `from` up to, but excluding, `to`. Throws if any write fails. */
 export async function fillKeys(
   bench: Pick<Bench, 'loaders'>,
   contestant: RunningContestant,
@@ -137,7 +140,7 @@ export async function fillKeys(
     dialog: contestant.dialog,
     urls: contestant.server.urls.map((url) => url.href),
     connections: small ? 64 : 8,
-    // Only the Redis protocol is known to answer pipelined requests side by side.
+    // Only the Redis protocol is known to process pipelined requests concurrently.
     pipeline: contestant.dialog.kind === 'redis' && small ? 16 : 1,
     valueBytes: options.valueBytes,
     from: options.from ?? 0,
@@ -148,7 +151,7 @@ export async function fillKeys(
   }
 }
 
-/** Fills all contestants, each server once. */
+/** Writes the keys to every server. A server that several contestants share is filled only once. */
 export async function fillAll(
   bench: Bench,
   options: { readonly to: number; readonly valueBytes: number },

@@ -1,8 +1,8 @@
 /**
- * Checks the answers of a server before it is timed. A fast wrong answer would win every comparison.
+ * Checks that a server replies correctly before it is timed. Otherwise a fast but wrong server would win every comparison.
  *
- * Values of several lengths are written, read, overwritten and read again byte for byte; a missing key must not be found; a
- * read-modify-write must be visible, and scans must bring entries.
+ * Values of several sizes are written and overwritten, and each is read back and compared byte for byte. A read of a missing key must
+ * report "not found", the result of a read-modify-write must be visible, and scans must return entries.
  */
 
 import { Connection } from './connection.ts';
@@ -11,13 +11,13 @@ import type { Answer, Step } from './dialog.ts';
 import { encodedSaltOf, Payload } from './payload.ts';
 
 const valueBytes = [0, 1, 100, 4_096, 1024 * 1024];
-/** Far from the keys of all sections. */
+/** The first key number that the check uses. It is far above the keys that the benchmarks use. */
 const firstKey = 900_000_000;
 const scanLength = 10;
-/** Time until a read must see a write, on servers whose members may answer late. */
+/** How long to wait for a write to become visible, on servers that allow stale reads. */
 const lateMsMax = 2_000;
 
-/** The problems in words; empty when all is well. */
+/** Returns a description of each problem found; empty if the server passes. */
 export async function checkContestant(contestant: RunningContestant): Promise<readonly string[]> {
   const problems: string[] = [];
   for (const [index, bytes] of valueBytes.entries()) {
@@ -35,7 +35,7 @@ async function checkLength(
   const connections = server.urls.map((url) => new Connection({ dialog, url, payload, keepValues: true }));
   const problems: string[] = [];
   let turn = 0;
-  // Each request goes to the next address: a write on one node must be visible on another.
+  // Rotate requests over the nodes, to check that a write on one node is visible on another.
   const ask = (step: Step): Promise<Answer> =>
     new Promise((resolve) => connections[turn++ % connections.length]?.ask(step, resolve));
   const expect = (what: string, answer: Answer, problem?: string): void => {

@@ -1,8 +1,8 @@
 /**
- * One connection of the load generator: requests are sent immediately, and replies arrive in order.
+ * One connection of the load generator. Requests are sent immediately, and replies arrive in order.
  *
- * It reads into one buffer for its whole life. When it fails, all pending requests fail with the reason, and the next request opens a new
- * socket.
+ * The connection reuses a single read buffer. If the socket fails, all pending requests fail with the same reason, and the next request
+ * opens a new socket.
  */
 
 import { connect, type Socket } from 'node:net';
@@ -15,9 +15,9 @@ import { NatsDialog } from './nats-dialog.ts';
 import { RedisDialog } from './redis-dialog.ts';
 
 const readBufferBytes = 64 * 1024;
-/** A server that is silent for this long counts as a separate problem. */
+/** The default reply timeout. Pending requests fail with `timeout` if the socket is idle for this long. */
 const answerMsDefault = 30_000;
-/** The pause between a failure and the next attempt to connect, so that a dead server costs no CPU. */
+/** The delay before reconnecting after a failure, so that the client does not spin on a dead server. */
 const reconnectPauseMs = 20;
 
 export interface ConnectionOptions {
@@ -25,7 +25,7 @@ export interface ConnectionOptions {
   readonly url: URL;
   readonly payload: Payload;
   readonly keepValues?: boolean;
-  /** The longest wait for an answer. */
+  /** The reply timeout. */
   readonly answerMs?: number | undefined;
 }
 
@@ -43,12 +43,12 @@ export class Connection {
     this.#options = options;
   }
 
-  /** Payload of TCP, both ways, since the connection was made. */
+  /** TCP payload bytes sent and received since this object was created. */
   get bytes(): { readonly sent: number; readonly received: number } {
     return { sent: this.#sentBytes, received: this.#receivedBytes };
   }
 
-  /** Connects before the first request; resolves to the error, or to undefined. */
+  /** Opens the socket. Resolves to undefined on success, or to the reason for the failure. */
   open(): Promise<string | undefined> {
     return new Promise((resolve) => {
       const { url, dialog, payload, keepValues = false, answerMs = answerMsDefault } = this.#options;
@@ -81,13 +81,13 @@ export class Connection {
       socket.on('error', (error: NodeJS.ErrnoException) => (reason = error.code ?? error.message));
       socket.on('close', () => {
         this.#fail(socket, reason);
-        // This has no effect once the socket is connected.
+        // Report a failed connection attempt. If the socket had connected, the promise is already resolved.
         setTimeout(() => resolve(reason), reconnectPauseMs);
       });
     });
   }
 
-  /** Sends a request, after connecting if necessary; `onAnswer` is called once, in any case. */
+  /** Sends a request, connecting first if necessary. `onAnswer` is called exactly once, even on failure. */
   ask(step: Step, onAnswer: (answer: Answer) => void): void {
     if (this.#socket === undefined || this.#dialog === undefined) {
       this.#opening ??= this.open().finally(() => (this.#opening = undefined));
@@ -103,7 +103,7 @@ export class Connection {
     this.#socket.write(text, 'latin1');
   }
 
-  /** Closes the connection; pending requests fail as closed. */
+  /** Closes the connection, and fails all pending requests. */
   close(): void {
     if (this.#socket !== undefined) this.#fail(this.#socket, 'closed by the load generator');
   }

@@ -1,7 +1,7 @@
 /**
- * The servers that are compared, and the guarantee of each for an acknowledged write.
+ * The servers that are compared ("contestants"), and the guarantee that each gives for an acknowledged write.
  *
- * A contestant that cannot run on this machine is left out, with a reason that the report repeats.
+ * A contestant that cannot run on this machine is skipped, and the report gives the reason.
  */
 
 import { etcdVersion, startEtcd } from '../etcd-process.ts';
@@ -20,26 +20,26 @@ export interface Contestant {
   readonly id: string;
   readonly program: Program;
   readonly name: string;
-  /** Processes, durability and quorums, in a few words. */
+  /** A short description of the server's processes, durability and quorums. */
   readonly about: string;
   readonly dialog: DialogSpec;
   readonly scans: 'ordered' | 'unordered' | 'none';
-  /** Whether a read may miss the preceding write, for a moment. */
+  /** Whether reads may briefly return stale data after a write. */
   readonly readsLate?: boolean;
 }
 
-/** A contestant that runs. */
+/** A contestant whose server has been started. */
 export interface RunningContestant extends Contestant {
   readonly server: RunningServer;
 }
 
-/** One server with one or more protocols, each a contestant. */
+/** A server to start. Each protocol that it is measured over is a separate contestant. */
 export interface Entry {
   readonly contestants: readonly Contestant[];
   start(): Promise<RunningServer>;
 }
 
-/** The version of a program that is installed; undefined where it is not. */
+/** The installed version of a program; undefined if it is not installed. */
 export function versionOf(program: Program): string | undefined {
   switch (program) {
     case 'store':
@@ -134,7 +134,7 @@ export const entries: readonly Entry[] = [
   { contestants: [natsMembers], start: () => startNats(3, natsBucket) },
 ];
 
-/** A server that runs already, with `/kv/<key>` at each of its addresses. */
+/** An entry for a server that is already running, and serves `/kv/<key>` at each of `urls`. */
 export function entryOf(urls: readonly URL[], pids: readonly number[]): Entry {
   const hosts = urls.map(({ host }) => host).join(', ');
   const contestant: Contestant = {

@@ -1,65 +1,68 @@
 /**
- * The requests of the load generator and their answers, independent of the protocol of a server.
+ * The load generator's requests and replies, independent of any server's protocol.
  *
- * A dialog belongs to one connection: it writes requests and reads answers, which come in the order of the requests.
- * Keys and values are numbers here and get their text in `payload.ts`, so that every server holds the same ones.
+ * A `Dialog` is the protocol codec of one connection. It encodes requests and decodes the replies, which arrive in request order. Keys and
+ * values are represented as numbers here. `payload.ts` converts them to text, so that every server stores the same data.
  */
 
 import type { Payload } from './payload.ts';
 
-/** One request. An operation is one step, or two: a read-modify-write reads and then writes back. */
+/** One request. Most operations are a single request; a read-modify-write is a `read` followed by a `write-back`. */
 export type Step =
   | { readonly kind: 'read'; readonly key: number }
   /** `salt` determines the value. */
   | { readonly kind: 'write'; readonly key: number; readonly salt: number }
-  /** A conditional write on this version, which was read earlier; undefined if the protocol has no versions. */
+  /** A write that is conditional on `version`, from an earlier read. `version` is undefined if the protocol has no versions. */
   | {
       readonly kind: 'write-back';
       readonly key: number;
       readonly salt: number;
       readonly version: string | undefined;
     }
-  /** Increments a counter, which is a separate key, if the protocol supports that. `lines` are Redis commands to send instead. */
+  /**
+   * Increments a counter, which is stored under a separate key. Not all protocols support it. If `lines` is set, those Redis commands are
+   * sent instead.
+   */
   | { readonly kind: 'count'; readonly key: number; readonly lines?: readonly string[] }
-  /** Asks for `length` entries from a key on; a server without an order of keys begins at a random place. */
+  /** Requests `length` entries, starting at `key`. On a server with unordered keys, the scan starts at a random position. */
   | { readonly kind: 'scan'; readonly key: number; readonly length: number };
 
-/** The answer to a step. */
+/** The reply to a request. */
 export interface Answer {
-  /** The reason of a failure, such as a status; undefined when all is well. */
+  /** The reason for a failure, such as an HTTP status; undefined on success. */
   readonly problem?: string;
   /** The version that was read, for a write-back. */
   readonly version?: string | undefined;
-  /** A conditional write-back was refused, rightly: another client had written in between. */
+  /** Whether a write-back was correctly rejected, because another client had written the key since the read. */
   readonly isConflict?: boolean;
-  /** The number of entries that a scan brought. */
+  /** The number of entries that a scan returned. */
   readonly entries?: number;
-  /** The value that was read, where the dialog keeps values. */
+  /** The value that was read. Present only if `keepValues` is set. */
   readonly value?: string;
 }
 
 export interface Dialog {
-  /** The bytes of a request, as latin1 text; its answer comes after the pending ones. */
+  /** Encodes a request as latin1 text. Its reply will arrive after the replies to all earlier requests. */
   ask(step: Step): string;
-  /** Takes bytes of the connection, which may be reused afterwards. Throws if they are no answer. */
+  /** Parses bytes received on the connection, and throws if they are not a valid reply. The caller may reuse the buffer afterwards. */
   feed(bytes: Buffer): void;
 }
 
 export interface DialogOptions {
   readonly url: URL;
   readonly payload: Payload;
-  /** Includes the values in the replies to reads, which costs copies. */
+  /** Whether read replies include the value, at the cost of a copy. */
   readonly keepValues: boolean;
   readonly onAnswer: (answer: Answer) => void;
 }
 
-/** The kind of dialog to open; plain data, since it travels to the load generators. */
+/** The protocol to use. This is plain data, because it is serialised and sent to the load generators. */
 export type DialogSpec =
-  /** `/kv/<key>`; a write-back passes the `ETag` of its read as `X-Causal-Context`. */
+  /** HTTP requests to `/kv/<key>`; a write-back passes the `ETag` of its read as `X-Causal-Context`. */
   | { readonly kind: 'http' }
-  /** `SET`, `GET`, `INCR` and `SCAN`, with a `WAIT` for this many replicas after each write; 0 sends none. */
+  /** `SET`, `GET`, `INCR` and `SCAN`. Unless `waitFor` is 0, each write is followed by a `WAIT` for that many replicas. */
   | { readonly kind: 'redis'; readonly waitFor: number }
-  /** etcd's v3 API as JSON over HTTP; a write-back is a transaction on the revision that was read. */
+  /** etcd's v3 API as JSON over HTTP; a write-back is a transaction that is conditional on the revision that was read. */
   | { readonly kind: 'etcd' }
-  /** A key-value bucket of NATS JetStream; a write-back names the revision that was read. */
+  /** A NATS JetStream key-value bucket; a write-back is conditional on the revision that was read. */
   | { readonly kind: 'nats' };

@@ -1,16 +1,16 @@
 /**
- * etcd's v3 API through its JSON gateway. The gateway is one more hop and its JSON costs both ends more than gRPC
- * would; it is what a plain HTTP client gets, and the report says so.
+ * A client for etcd's v3 API through its JSON gateway. Compared with gRPC, the gateway adds a hop, and JSON costs both sides more CPU. It
+ * is used because a plain HTTP client has no alternative, and the report notes the overhead.
  *
- * Reads are linearizable, which is etcd's default. A write-back is a transaction on the revision that was read. A scan is
- * the one YCSB means: keys in their order, with values.
+ * Reads are linearizable, which is etcd's default. A write-back (the write of a read-modify-write) is a transaction that is conditional on
+ * the revision that was read. A scan follows YCSB's definition: it returns keys in order, with their values.
  */
 
 import { ResponseParser, type HttpResponse } from './response-parser.ts';
 import type { Answer, Dialog, DialogOptions, Step } from './dialog.ts';
 import { keyText } from './payload.ts';
 
-/** The end of a range after all keys: one zero byte. */
+/** The `range_end` that means "no upper bound": a single zero byte, in base64. */
 const endOfKeys = 'AA==';
 
 export class EtcdDialog implements Dialog {
@@ -66,7 +66,7 @@ export class EtcdDialog implements Dialog {
     this.#options.onAnswer(status === 200 ? this.#understood(step, body) : { problem: `status ${status}` });
   }
 
-  /** Reads only the needed fields: parsing the whole text would be charged to the load generator. */
+  /** Extracts only the fields that are needed, because parsing the whole JSON body would slow down the load generator. */
   #understood(step: Step, body: string): Answer {
     if (step.kind === 'write') return {};
     if (step.kind === 'write-back') return body.includes('"succeeded":true') ? {} : { isConflict: true };

@@ -1,7 +1,7 @@
 /**
- * Puts every key of a range once, in their order, over many connections.
+ * Writes every key in a range once, in order, over many connections.
  *
- * Filling is not measured: an overloaded server is asked again after a pause, as clients should.
+ * Filling is not measured, so a write that an overloaded server rejects is retried after a pause, as a real client should do.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,7 +14,7 @@ import { drawSalt, Payload } from './payload.ts';
 const retryPauseMs = 20;
 const attemptsMax = 500;
 
-/** Fails when the server cannot be reached; keys that it did not take are listed in the report. */
+/** Writes the keys. Throws if the server is unreachable. Failed writes are counted in the returned report. */
 export async function fill(spec: FillSpec): Promise<FillReport> {
   const payload = new Payload(spec.valueBytes);
   const problems = new Map<string, number>();
@@ -41,7 +41,7 @@ export async function fill(spec: FillSpec): Promise<FillReport> {
   return { durationMs: performance.now() - startedMs, problems: Object.fromEntries(problems) };
 }
 
-/** Resolves to why the key was not taken, or to nothing. */
+/** Writes one key. Resolves to undefined on success, or to the reason for the failure. */
 async function put(connection: Connection, key: number): Promise<string | undefined> {
   for (let attempt = 1; ; attempt++) {
     const { problem } = await new Promise<Answer>((resolve) =>
@@ -52,7 +52,7 @@ async function put(connection: Connection, key: number): Promise<string | undefi
   }
 }
 
-/** With this error a server has not applied the request, so it may be retried. */
+/** Whether the error reports overload. The server has not applied such a request, so it is safe to retry. */
 export function isOverload(problem: string): boolean {
   return /BUSY|OVERLOADED/.test(problem);
 }

@@ -1,8 +1,8 @@
 /**
- * `/kv/<key>` over HTTP/1.1: this store, the Go demo, and whatever else has that API.
+ * A client for `/kv/<key>` over HTTP/1.1. It works with mini-dynamo, the Go demo, and any other server with that API.
  *
- * A write-back passes the version that it read as `X-Causal-Context`, where the read came with an `ETag`: this store then orders it
- * after that version. Servers without an `ETag` get a plain write, as YCSB's read-modify-write is.
+ * In a read-modify-write, the write passes the read's `ETag` as `X-Causal-Context`, so mini-dynamo orders it after the version that was
+ * read. If the server sends no `ETag`, the write is a blind write, as in YCSB.
  */
 
 import { ResponseParser, type HttpResponse } from './response-parser.ts';
@@ -60,7 +60,7 @@ export class HttpDialog implements Dialog {
   }
 }
 
-/** The status, and the code of the error where this store explains it. */
+/** Describes a failure by its HTTP status, plus the mini-dynamo error code if the body contains one. */
 function problemOf(status: number, body: string): string {
   const code = /"code":"([A-Z_]+)"|^([A-Z_]+):/.exec(body)?.slice(1).find(Boolean);
   return code === undefined ? `status ${status}` : `status ${status}, ${code}`;

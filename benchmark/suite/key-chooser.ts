@@ -1,8 +1,8 @@
 /**
- * Chooses the key of a request: uniformly, by Zipf's law, or by Zipf's law among the keys that were inserted last.
+ * Chooses the key of a request: uniformly, by Zipf's law, or by Zipf's law favouring the most recently inserted keys.
  *
- * Keys 0 to `keys` - 1 exist beforehand. A run inserts its own keys far above that range, so it depends on no other run. Only a key
- * whose insert was acknowledged is read.
+ * Keys 0 to `keys` - 1 exist beforehand. A run inserts its own keys far above that range, so it depends on no other run. An inserted key is
+ * read only after its insert has been acknowledged.
  */
 
 import { Zipf } from './zipf.ts';
@@ -17,7 +17,7 @@ export class KeyChooser {
   readonly #distribution: KeyDistribution;
   readonly #firstInserted: number;
   readonly #zipf: Zipf | undefined;
-  /** Keys that this run inserted and that were acknowledged, in that order. */
+  /** The keys that this run has inserted, in order of acknowledgement. */
   readonly #inserted: number[] = [];
   #nextInsert = 0;
 
@@ -32,17 +32,17 @@ export class KeyChooser {
     this.#zipf = options.distribution === 'uniform' ? undefined : new Zipf(options.keys);
   }
 
-  /** An existing key; `uniform` is a uniform random number in [0, 1). */
+  /** Chooses an existing key. `uniform` is a uniform random number in [0, 1). */
   choose(uniform: number): number {
     if (this.#zipf === undefined) return Math.floor(uniform * this.#keys);
     const rank = this.#zipf.rank(uniform);
     if (this.#distribution === 'zipf') return this.#keys % stride === 0 ? rank : (rank * stride) % this.#keys;
     const newest = this.#inserted.length - 1;
-    // Ranks count from the newest inserted key backwards, and then through the preloaded keys from the last one.
+    // Rank 0 is the newest key. Ranks run backwards through the inserted keys, then backwards through the preloaded keys.
     return this.#inserted[newest - rank] ?? this.#keys - 1 - (rank - this.#inserted.length);
   }
 
-  /** A new key. */
+  /** Returns an unused key to insert. */
   insert(): number {
     return this.#firstInserted + this.#nextInsert++;
   }

@@ -1,29 +1,31 @@
 /**
- * Reads a protocol of lines, some of which announce bytes, however they arrive.
+ * An incremental parser for line-based protocols in which a line may announce a payload of a given length. Input may be split anywhere.
  *
- * The bytes are counted; the caller says how many of them are kept as text, since copies are charged to the load generator.
+ * Only the first `keptBytesMax` bytes of a payload are copied, because copying slows down the load generator. The rest are only counted.
  */
 
 const lineBytesMax = 16 * 1024;
 const noBytes = Buffer.alloc(0);
 
 export interface LineProtocolOptions {
-  /** Takes a line, without its end; returns how many bytes it announces, if any. Throws for an invalid line. */
+  /**
+   * Called with each line, without its terminator. Returns the length of the payload that follows, if any. Throws if the line is invalid.
+   */
   readonly onLine: (line: string) => number | undefined;
-  /** Takes the bytes that a line announced: the start of it as text, and its whole length. */
+  /** Called with each payload: its first `keptBytesMax` bytes as text, and its full length. */
   readonly onText: (text: string, bytes: number) => void;
   readonly keptBytesMax: number;
-  /** The line end after a text, if the protocol has one there. */
+  /** The terminator that follows a payload; empty if the protocol has none. */
   readonly textEnd: '\r\n' | '';
 }
 
 export class LineProtocolReader {
-  /** The end of the next line. */
+  /** The terminator of the next line. */
   lineEnd = '\r\n';
   readonly #options: LineProtocolOptions;
-  /** The part of a line that came so far. */
+  /** The incomplete line received so far. */
   #partial = noBytes;
-  /** Bytes of a text, its end included, that are still to come; undefined between texts. */
+  /** The bytes of the current payload that have yet to arrive, including its terminator; undefined between payloads. */
   #left: number | undefined;
   #textBytes = 0;
   #text = '';
@@ -32,7 +34,7 @@ export class LineProtocolReader {
     this.#options = options;
   }
 
-  /** Takes received bytes, which may be reused afterwards. Throws for lines that `onLine` refuses, and for lines without an end. */
+  /** Parses received bytes. Throws if a line is too long or `onLine` rejects it. The caller may reuse the buffer afterwards. */
   feed(read: Buffer): void {
     const bytes = this.#partial.length === 0 ? read : Buffer.concat([this.#partial, read]);
     this.#partial = noBytes;

@@ -1,4 +1,6 @@
-/** The jobs and the reports of a load generator: plain data, since it is its own thread. */
+/**
+ * The jobs that a load generator receives, and the reports that it returns. Both are plain data, because they are passed between threads.
+ */
 
 import type { RecordableHistogram } from 'node:perf_hooks';
 
@@ -7,60 +9,60 @@ import type { Mix, OperationKind } from './mix.ts';
 
 export interface LoadSpec {
   readonly dialog: DialogSpec;
-  /** Addresses; connections are assigned to them round-robin. */
+  /** The server's addresses. Connections are assigned to them round-robin. */
   readonly urls: readonly string[];
   readonly mix: Mix;
   readonly connections: number;
   /** Operations in flight on one connection. */
   readonly pipeline: number;
-  /** Existing keys: 0 up to this. */
+  /** The number of existing keys, which are numbered from 0. */
   readonly keys: number;
-  /** Keys from here on are free for inserts. */
+  /** The first key number that is available for inserts. */
   readonly firstInserted: number;
   readonly valueBytes: number;
   readonly warmUpMs: number;
   readonly durationMs: number;
   readonly pace: Pace;
-  /** The wait for operations in flight after an open loop has ended (default 10 s). */
+  /** How long to wait for in-flight operations after an open-loop run ends (default 10 s). */
   readonly drainMs?: number;
 }
 
 export type Pace =
-  /** The next operation as soon as one is answered: measures a server's capacity. */
+  /** Closed loop: the next operation starts as soon as the previous one completes. This measures a server's capacity. */
   | { readonly kind: 'closed' }
-  /** Operations at times that do not depend on answers: measures how long users wait at that rate. */
+  /** Open loop: operations start on a schedule, regardless of replies. This measures the latency that users see at a given rate. */
   | { readonly kind: 'open'; readonly perSecond: number; readonly timeouts?: ClientTimeouts };
 
-/** Clients that wait only so long, and then try again. By default they wait for all answers and try once. */
+/** Settings for clients that time out and retry. Without these settings, clients wait for every reply and never retry. */
 export interface ClientTimeouts {
-  /** The wait for a free connection. */
+  /** How long to wait for a free connection. */
   readonly freeMs: number;
-  /** The wait for an answer, before clients close the connection. */
+  /** How long to wait for a reply before closing the connection. */
   readonly answerMs: number;
-  /** The first attempt included. */
+  /** The maximum number of attempts, including the first. */
   readonly attemptsMax: number;
 }
 
 export interface LoadReport {
-  /** The time from the end of the warm-up to the last answer that counts. */
+  /** The time from the end of the warm-up to the last measured reply. */
   readonly durationMs: number;
   readonly operations: number;
-  /** All operations that the servers worked on, also those of the warm-up and late ones. */
+  /** All operations that the servers processed, including warm-up operations and those that finished after the measurement. */
   readonly allOperations: number;
   readonly latencies: ReadonlyMap<OperationKind, RecordableHistogram>;
   readonly problems: Readonly<Record<string, number>>;
   readonly conflicts: number;
   readonly scannedEntries: number;
-  /** Payload of TCP and CPU of the generator, for all operations. */
+  /** TCP payload bytes sent and received, for all operations including the warm-up. */
   readonly sentBytes: number;
   readonly receivedBytes: number;
-  /** Delays that the load generator itself caused before it started an operation; undefined in a closed loop. */
+  /** How far behind schedule the load generator itself was when it started each operation; undefined in a closed loop. */
   readonly lateness: RecordableHistogram | undefined;
-  /** The most operations that waited for a free connection; 0 in a closed loop. */
+  /** The peak number of operations that were waiting for a free connection; 0 in a closed loop. */
   readonly backlogMax: number;
 }
 
-/** Puts the keys from `from` up to `to` once each. */
+/** A job that writes each key once, from `from` up to but excluding `to`. */
 export interface FillSpec {
   readonly dialog: DialogSpec;
   readonly urls: readonly string[];

@@ -1,4 +1,4 @@
-/** The load generators: splits jobs among them, and merges their reports. */
+/** A pool of load generator threads. It splits each job among them, and merges their reports. */
 
 import { once } from 'node:events';
 import type { RecordableHistogram } from 'node:perf_hooks';
@@ -9,12 +9,12 @@ import type { FillReport, FillSpec, LoadReport, LoadSpec } from './load-spec.ts'
 import type { LoaderJob } from './loader.ts';
 import type { OperationKind } from './mix.ts';
 
-/** Keys that are free for the inserts of each generator. */
+/** The size of the key range that is reserved for each generator's inserts. */
 const insertsMax = 100_000_000;
 
-/** Reports of all generators as one. */
+/** The merged reports of all generators. */
 export interface PooledLoad extends LoadReport {
-  /** CPU time of this process, which only generates load meanwhile. */
+  /** The CPU time that this process used during the run, all of which goes to generating load. */
   readonly cpuSeconds: number;
 }
 
@@ -30,7 +30,7 @@ export class LoaderPool {
     return this.#workers.length;
   }
 
-  /** Connections, rate and inserts are shared by the generators; with few connections some stay idle. */
+  /** Runs a load, dividing its connections, rate and insert keys among the generators. Uses at most one generator per connection. */
   async load(spec: LoadSpec): Promise<PooledLoad> {
     const count = Math.min(this.count, spec.connections);
     const { pace } = spec;
@@ -38,7 +38,7 @@ export class LoaderPool {
     const reports = await this.#all<LoadReport>(count, (index) => ({
       load: {
         ...spec,
-        // Each begins at another address.
+        // Rotate the addresses, so that each generator starts with a different node.
         urls: spec.urls.map((_, at) => spec.urls[(at + index) % spec.urls.length] ?? ''),
         connections: Math.floor((spec.connections + index) / count),
         firstInserted: spec.firstInserted + index * insertsMax,
@@ -49,7 +49,7 @@ export class LoaderPool {
     return { ...pooled(reports), cpuSeconds: (user + system) / 1e6 };
   }
 
-  /** Resolves to the problems that writes had, by name. */
+  /** Writes a range of keys. Resolves to the number of failed writes, by reason. */
   async putKeys(spec: FillSpec): Promise<Readonly<Record<string, number>>> {
     const share = Math.ceil((spec.to - spec.from) / this.count);
     const reports = await this.#all<FillReport>(this.count, (index) => ({

@@ -1,6 +1,6 @@
 /**
- * A load generator: its own thread, so that there can be several. It does one job after the other, and code that was
- * compiled for one is warm for the next. A job that fails ends the thread with its error.
+ * A load generator. It runs in a worker thread, so that several can run in parallel. The thread is reused for successive jobs, which keeps
+ * its JIT-compiled code warm. If a job fails, the thread exits with that error.
  */
 
 import { parentPort } from 'node:worker_threads';

@@ -1,4 +1,4 @@
-/** Describes the machine: results mean little without it. */
+/** Describes the machine that runs the benchmark, which readers need in order to interpret the results. */
 
 import { execFileSync } from 'node:child_process';
 import { fdatasyncSync, mkdtempSync, openSync, closeSync, rmSync, writeSync } from 'node:fs';
@@ -10,14 +10,14 @@ import type { Results } from './results.ts';
 const syncs = 200;
 const pageBytes = 4_096;
 
-/** The part of the description that all results of one machine share. */
+/** The CPU model and core count. They are the same in all results from one machine. */
 export type Processors = Pick<Results['machine'], 'cpu' | 'cores'>;
 
 export function describeProcessors(): Processors {
   return { cpu: cpus()[0]?.model ?? 'unknown', cores: availableParallelism() };
 }
 
-/** This machine, and how long its disk takes to fsync a page. */
+/** Describes this machine, and measures how long its disk takes to fsync a page. */
 export function describeMachine(): Results['machine'] {
   return {
     ...describeProcessors(),
@@ -28,7 +28,7 @@ export function describeMachine(): Results['machine'] {
   };
 }
 
-/** The commit that is checked out, with a mark when files differ from it. */
+/** The hash of the checked-out commit, followed by "and changes" if src/ has uncommitted changes. */
 export function describeCommit(): string {
   try {
     const options = { cwd: import.meta.dirname, encoding: 'utf8' } as const;

@@ -1,9 +1,9 @@
 /**
- * One run against one server: the load, and what it cost the server's processes, the load generators and the disk.
+ * Measures one run against one server: the results of the load, and its cost in server CPU, load generator CPU and disk writes.
  *
- * Everything shares one machine, so throughput is its cores divided by the CPU of servers and generators together.
- * How much of the machine others used meanwhile is recorded with each run: on a busy machine only CPU per operation
- * and ratios of neighbouring runs mean anything.
+ * Everything shares one machine, so throughput is limited to the number of cores divided by the combined CPU time per operation of servers
+ * and generators. Each run also records how much CPU other programs used. On a busy machine, only CPU time per operation and ratios between
+ * consecutive runs are meaningful.
  */
 
 import { latencies, percentilesOf } from '../latencies.ts';
@@ -15,10 +15,10 @@ import { cpuSecondsOf, machineCpuSeconds, writtenBytesOf } from './process-stats
 import type { Run } from './results.ts';
 import { round } from './spread.ts';
 
-/** A load without its server and its key range for inserts, which are filled in here. */
+/** A `LoadSpec` without the protocol, the addresses and the key range for inserts. `measureRun` supplies those fields. */
 export type RunSpec = Omit<LoadSpec, 'dialog' | 'urls' | 'firstInserted'>;
 
-/** Keys from here on belong to inserts; each run has a range of its own. */
+/** The first key number for inserts. Each run gets its own range, starting from here. */
 const firstInsertedKey = 1_000_000_000;
 const insertsOfRun = 1_000_000_000;
 let runs = 0;
@@ -29,7 +29,7 @@ export async function measureRun(
   options: {
     readonly loaders: LoaderPool;
     readonly round: number;
-    /** Counts peer traffic in one of this many runs. */
+    /** Measure traffic between nodes only once in this many runs. */
     readonly peerBytesEvery?: number;
   },
 ): Promise<Run> {
@@ -59,7 +59,7 @@ type CostField =
   | 'peerBytesPerOperation'
   | 'diskBytesPerOperation';
 
-/** Counts from outside of the load generators, at one moment. */
+/** A snapshot of the operating system's counters for the machine and the server processes. */
 interface Reading {
   readonly atMs: number;
   readonly machineCpu: number;
@@ -99,7 +99,7 @@ function ofLoad(load: PooledLoad, spec: RunSpec): Omit<Run, 'round' | CostField>
   };
 }
 
-/** The readings span the whole load, so they are divided among all operations, including those of the warm-up. */
+/** Computes the costs per operation. The readings include the warm-up, so the divisor includes warm-up operations too. */
 function costsOf(
   load: PooledLoad,
   readings: { readonly before: Reading; readonly after: Reading },

@@ -1,5 +1,5 @@
 /**
- * The kinds of operations of a load, and their shares.
+ * Workload mixes: the kinds of operation in a load, and their proportions.
  *
  * A to F are the core workloads of YCSB (Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", SoCC 2010).
  */
@@ -12,11 +12,11 @@ export interface Mix {
   readonly distribution: KeyDistribution;
   /** The shares add up to 1. */
   readonly shares: Readonly<Partial<Record<OperationKind, number>>>;
-  /** The Redis commands of a `count`, if it is no plain `INCR`. Each `#` becomes the number of a random key. */
+  /** The Redis commands that a `count` operation sends instead of `INCR`. Each `#` is replaced with a random key number. */
   readonly commands?: readonly string[];
 }
 
-/** The length of a scan is uniform from 1 to this number. */
+/** Scan lengths are uniformly distributed between 1 and this number. */
 export const scanLengthMax = 100;
 
 export const workloads = {

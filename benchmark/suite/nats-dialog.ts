@@ -1,9 +1,10 @@
 /**
- * A key-value bucket of NATS JetStream, as its clients use one: a write is published to the subject of its key and
- * acknowledged by the stream, a read is a direct get. See "JetStream wire API" and ADR-8 of the NATS project.
+ * A client for a NATS JetStream key-value bucket, which works as the official clients do. A write is published to its key's subject and
+ * acknowledged by the stream. A read is a direct get. See "JetStream wire API" and ADR-8 of the NATS project.
  *
- * Any member that is up to date enough answers a read, so one read may miss the preceding write, and answers of several members come
- * in any order: they are handed out in request order. A write-back names the revision that was read.
+ * Any member that is sufficiently up to date may serve a read, so a read can miss the preceding write. Replies from different members can
+ * arrive in any order, so this client puts them back into request order. The write of a read-modify-write is conditional on the revision
+ * that was read.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -15,7 +16,7 @@ import { keyText } from './payload.ts';
 export const natsBucket = 'bench';
 const subjects = `$KV.${natsBucket}`;
 const wrongRevision = '"err_code":10071';
-/** Acknowledgements and headers are shorter. */
+/** The number of bytes to keep from each message, which is enough for any acknowledgement or header block. */
 const headBytesMax = 1_024;
 
 interface Owed {
@@ -28,11 +29,11 @@ export class NatsDialog implements Dialog {
   readonly #reader: LineProtocolReader;
   readonly #inbox = `_INBOX.${randomUUID()}`;
   readonly #owed: Owed[] = [];
-  /** The number of answered requests, which is also the number of the first unanswered one. */
+  /** The number of replies delivered so far, which is also the sequence number of the oldest pending request. */
   #answered = 0;
-  /** Sent ahead of the next request. */
+  /** Protocol text to send before the next request: the handshake, or a `PONG`. */
   #due = `CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true}\r\nSUB ${this.#inbox}.* 1\r\n`;
-  /** The number and the header length of the message that is being read. */
+  /** The request sequence number and the header length of the message that is being read. */
   #number = 0;
   #headBytes = 0;
 
@@ -67,7 +68,10 @@ export class NatsDialog implements Dialog {
     this.#reader.feed(bytes);
   }
 
-  /** `MSG <subject> <subscription> [reply to] <bytes>`; with headers `HMSG`, and the header length before the total length. */
+  /**
+   * Parses a control line. A message starts with `MSG <subject> <subscription> [reply to] <bytes>`. A message with headers uses `HMSG`,
+   * which has the header length before the total length.
+   */
   #takeLine(line: string): number | undefined {
     const words = line.split(/ +/);
     switch (words[0]) {

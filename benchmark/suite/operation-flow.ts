@@ -1,7 +1,7 @@
 /**
- * One operation from its first request to its last reply, and the statistics of all operations.
+ * Runs each operation from its first request to its last reply, and collects statistics on all operations.
  *
- * Operations of the warm-up run like all others, but are not counted. An operation counts when it finishes.
+ * Warm-up operations run normally, but are not counted. An operation is counted if it finishes while counting is enabled.
  */
 
 import type { RecordableHistogram } from 'node:perf_hooks';
@@ -44,12 +44,12 @@ export class OperationFlow {
     this.#keys = new KeyChooser({ keys, firstInserted, distribution: mix.distribution });
   }
 
-  /** Operations that counted so far. */
+  /** The number of successful operations counted so far. */
   get operations(): number {
     return this.#operations;
   }
 
-  /** Counts the operations from now on. */
+  /** Starts counting operations. */
   startCounting(): void {
     this.#isCounting = true;
   }
@@ -58,7 +58,7 @@ export class OperationFlow {
     this.#isCounting = false;
   }
 
-  /** Draws an operation and runs it; its latency counts from `startMs`. `onEnd` is called once, with what went wrong. */
+  /** Runs a randomly chosen operation, and measures its latency from `startMs`. Calls `onEnd` once, with the error if it failed. */
   run(connection: Connection, startMs: number, onEnd: (problem?: string) => void): void {
     const kind = kindOf(this.#spec.mix, Math.random());
     const isInsert = kind === 'insert';
@@ -76,12 +76,12 @@ export class OperationFlow {
     });
   }
 
-  /** Counts an operation that could not begin. */
+  /** Counts an operation that failed or could not start. */
   miss(problem: string): void {
     if (this.#isCounting) this.#problems.set(problem, (this.#problems.get(problem) ?? 0) + 1);
   }
 
-  /** The counts; the caller adds its own. */
+  /** The statistics collected so far. The caller adds the remaining fields of a `LoadReport`. */
   report(): CountedOperations {
     return {
       operations: this.#operations,

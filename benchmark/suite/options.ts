@@ -28,14 +28,14 @@ export interface Options {
   readonly programs: ReadonlySet<Program>;
   readonly urls: readonly URL[];
   readonly pids: readonly number[];
-  /** Undefined lets the machine decide. */
+  /** The number of load generator threads; undefined to derive it from the number of cores. */
   readonly loaders: number | undefined;
   readonly folder: string;
   readonly reportOnly: boolean;
   readonly help: boolean;
 }
 
-/** Throws for invalid options. */
+/** Parses the command-line arguments. Throws if an option is invalid. */
 export function optionsOf(words: readonly string[]): Options {
   const { values } = parseArgs({
     args: [...words],

@@ -1,15 +1,15 @@
 /**
- * Keys and values as text: keys of 16 bytes, as `redis-benchmark` has them, and values of any length that differ by where
- * in one random text they start.
+ * Generates the text of keys and values. Keys are 16 bytes long, as in `redis-benchmark`. A value is a slice of one random string, and its
+ * "salt" is the offset at which the slice starts.
  *
- * The text is letters and digits, so that it needs no escaping in any protocol, and compresses badly.
+ * The string contains only letters and digits, so it needs no escaping in any protocol. Being random, it compresses poorly.
  */
 
 import { randomBytes } from 'node:crypto';
 
-/** Different values of one length. */
+/** The number of distinct values of each length. */
 const saltsMax = 1_024;
-/** Values that are kept in base64: 20 MiB at most. */
+/** The number of distinct values that are cached in base64. They take about 20 MiB at most. */
 const encodedSaltsMax = 16;
 const keyDigits = 12;
 
@@ -33,20 +33,20 @@ export class Payload {
     this.#text = text.replaceAll(/[+/=]/g, 'x');
   }
 
-  /** The value of a salt: the same one for the same salt. */
+  /** Returns the value for a salt. The same salt always gives the same value. */
   value(salt: number): string {
     const offset = salt % saltsMax;
     return this.#text.slice(offset, offset + this.valueBytes);
   }
 
-  /** A value for a protocol that needs base64. There are fewer distinct ones; `decodedSalt` gives the salt of each. */
+  /** Returns a value in base64, for protocols that need it. Several salts share each encoded value; see `encodedSaltOf`. */
   encodedValue(salt: number): string {
     const index = encodedSaltOf(salt);
     return (this.#encoded[index] ??= Buffer.from(this.value(index), 'latin1').toString('base64'));
   }
 }
 
-/** The salt whose value `encodedValue` gives. */
+/** The salt of the value that `encodedValue(salt)` actually encodes. */
 export function encodedSaltOf(salt: number): number {
   return salt % encodedSaltsMax;
 }

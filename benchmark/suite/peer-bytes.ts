@@ -1,18 +1,18 @@
 /**
- * Bytes that the processes of a server have sent to each other: the counters of `ss` for each TCP connection whose two ends
- * belong to two of them.
+ * Measures the bytes that a server's processes send to each other. It reads the counters that `ss` reports for each TCP connection between
+ * two of those processes.
  *
- * It works for any server. Without `ss` (iproute2, Linux) there is no result.
+ * This works for any server, but needs `ss` (iproute2, Linux).
  */
 
 import { spawnSync } from 'node:child_process';
 
-/** Bytes sent so far, for each end of a connection. */
+/** Bytes sent so far, by connection endpoint. */
 export type PeerBytes = ReadonlyMap<string, number>;
 
 const outputBytesMax = 64 * 1024 * 1024;
 
-/** The bytes that each end has sent so far; undefined without `ss`. */
+/** Reads the bytes that each endpoint has sent so far; undefined if `ss` is unavailable. */
 export function peerBytesOf(pids: readonly number[]): PeerBytes | undefined {
   if (pids.length < 2) return pids.length === 1 ? new Map() : undefined;
   const { stdout, status } = spawnSync('ss', ['-tinpHO', 'state', 'established'], {
@@ -22,14 +22,14 @@ export function peerBytesOf(pids: readonly number[]): PeerBytes | undefined {
   return status === 0 ? betweenProcesses(stdout, new Set(pids)) : undefined;
 }
 
-/** Bytes between two readings, without connections that were closed in between. */
+/** The bytes sent between two readings, excluding connections that closed in the meantime. */
 export function peerBytesBetween(before: PeerBytes, after: PeerBytes): number {
   let sum = 0;
   for (const [end, bytes] of after) sum += bytes - (before.get(end) ?? 0);
   return sum;
 }
 
-/** Reads the output of `ss`: a line for each end, with `local remote users:(("name",pid=1,fd=2)) … bytes_sent:3`. */
+/** Parses the output of `ss`, which has one line per endpoint: `local remote users:(("name",pid=1,fd=2)) … bytes_sent:3`. */
 export function betweenProcesses(output: string, pids: ReadonlySet<number>): PeerBytes {
   const ends: {
     readonly local: string;
@@ -41,7 +41,7 @@ export function betweenProcesses(output: string, pids: ReadonlySet<number>): Pee
     const match = /^\s*\d+\s+\d+\s+(\S+)\s+(\S+)\s.*\bpid=(\d+),/.exec(line);
     const [, local, remote, pid] = match ?? [];
     if (local === undefined || remote === undefined || !pids.has(Number(pid))) continue;
-    // The field is left out while nothing was sent.
+    // `ss` omits `bytes_sent` if nothing has been sent.
     ends.push({ local, remote, pid: Number(pid), sent: Number(/\bbytes_sent:(\d+)/.exec(line)?.[1] ?? 0) });
   }
   const owner = new Map(ends.map(({ local, pid }) => [local, pid]));

@@ -1,7 +1,7 @@
 /**
- * The resource use of processes, from `/proc`: memory, CPU time, bytes written to disks, and how busy the whole machine is.
+ * Reads the resource usage of processes from `/proc`: memory, CPU time and disk writes. Also reads the CPU usage of the whole machine.
  *
- * Linux only; elsewhere, or when a process is gone, the answer is undefined and the report leaves it out.
+ * On systems other than Linux, or if a process has exited, the per-process functions return undefined and the report omits the value.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -10,14 +10,14 @@ import { readdir, stat } from 'node:fs/promises';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
 
-/** Bytes of memory that the processes have resident, all together. */
+/** The total resident memory of the processes, in bytes. */
 export function residentBytesOf(pids: readonly number[]): number | undefined {
   return sumOverProcesses(pids, (pid) => kibibytes(/^VmRSS:\s+(\d+) kB$/m, `/proc/${pid}/status`));
 }
 
 /**
- * Bytes that the processes have sent towards a disk. The kernel counts whole pages when they become dirty, so a log to which a
- * hundred bytes are appended and fsynced is charged a whole page, which is what the disk writes.
+ * Bytes that the processes have written to disk. The kernel counts whole pages as they become dirty. So appending 100 bytes to a log and
+ * fsyncing it counts as a whole page, which matches what the disk writes.
  */
 export function writtenBytesOf(pids: readonly number[]): number | undefined {
   return sumOverProcesses(pids, (pid) => {
@@ -26,7 +26,7 @@ export function writtenBytesOf(pids: readonly number[]): number | undefined {
   });
 }
 
-/** CPU seconds that the processes have used since they started, all their threads together. */
+/** CPU seconds that the processes have used since they started, summed over all threads. */
 export function cpuSecondsOf(pids: readonly number[]): number | undefined {
   return sumOverProcesses(pids, (pid) => {
     ticksPerSecond ??= Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
@@ -50,13 +50,16 @@ export function writeCallsOf(pids: readonly number[]): number | undefined {
   );
 }
 
-/** Fields 14 and 15, counted after the name, which may itself hold spaces and brackets. */
+/**
+ * Parses the CPU ticks (fields 14 and 15) from `/proc/<pid>/stat`. Fields are counted from the end of the process name, because the name
+ * may contain spaces and parentheses.
+ */
 export function ticksOf(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return Number(fields[11]) + Number(fields[12]);
 }
 
-/** CPU seconds that all of the machine's cores have spent on anything, since it started. */
+/** CPU seconds used since boot, summed over all of the machine's cores. */
 export function machineCpuSeconds(): number {
   return cpus().reduce(
     (sum, { times }) => sum + (times.user + times.nice + times.sys + times.irq) / 1_000,
@@ -64,7 +67,7 @@ export function machineCpuSeconds(): number {
   );
 }
 
-/** Bytes of all files in a folder and those below it; files that go away meanwhile don't count. */
+/** The total size of the files in a folder and its subfolders. Files that are deleted during the scan are ignored. */
 export async function bytesInFolder(folder: string): Promise<number> {
   const entries = await readdir(folder, { recursive: true, withFileTypes: true });
   const sizes = await Promise.all(
@@ -85,7 +88,7 @@ export function clusterPids(dataRoot: string): readonly number[] {
     const folder = join(dataRoot, name);
     if (readdirSync(folder).some((inside) => inside.startsWith('worker-'))) pids.push(...clusterPids(folder));
     for (const file of readdirSync(folder).filter((name) => name.endsWith('.pid'))) {
-      // Either a bare number or JSON with a field `pid`.
+      // A pid file contains either a bare number or JSON with a `pid` field.
       const pid = /^\s*(\d+)\s*$|"pid":\s*(\d+)/.exec(readFileSync(join(folder, file), 'utf8'));
       if (pid !== null) pids.push(Number(pid[1] ?? pid[2]));
     }

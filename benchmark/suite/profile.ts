@@ -1,23 +1,23 @@
 /**
- * Three sizes of the same suite.
+ * The three sizes (profiles) in which the benchmark suite can run.
  *
- * `quick` shows that everything works and no more; its results mean nothing. `default` is for a coffee break, `full` for an
- * hour. Times are those of one run; there are `rounds` of each, and servers alternate within a round.
+ * `quick` only checks that everything works; its results are meaningless. `default` takes about fifteen minutes, and `full` about an hour.
+ * Durations are per run. Each measurement is run `rounds` times, and the servers alternate within a round.
  */
 
 export interface Profile {
   readonly name: 'quick' | 'default' | 'full';
-  /** The warm-up time of a server, until its code is compiled and its caches are warm. */
+  /** How long to warm up a server's JIT compiler and caches before measuring it. */
   readonly serverWarmUpMs: number;
   readonly rounds: number;
-  /** How often a run is repeated if other programs disturbed it. */
+  /** The maximum number of times that a run is repeated if other programs disturb it. */
   readonly repeats: number;
   readonly warmUpMs: number;
   readonly runMs: number;
-  /** Open loops: fewer and longer, since it is their tail that is looked at. */
+  /** The number of rounds for open-loop runs. These runs are fewer and longer, because they measure tail latency. */
   readonly openRounds: number;
   readonly openRunMs: number;
-  /** Connections of sections that don't vary them; 64 in the bars of other benchmarks. */
+  /** The connection count in sections that do not vary it. Except in `quick`, it is 64, to match the targets of the other benchmarks. */
   readonly usualConnections: number;
   /** The number of existing keys, except in the section that varies it. */
   readonly keys: number;
@@ -25,17 +25,17 @@ export interface Profile {
   /** Requests in flight on each connection. */
   readonly pipelines: readonly number[];
   readonly valueBytes: readonly number[];
-  /** Shares of a server's capacity, for open loops. */
+  /** The rates of open-loop runs, as fractions of the server's capacity. */
   readonly capacityShares: readonly number[];
   readonly keyCounts: readonly number[];
-  /** Time for compaction and for memory to go back to the system, before memory is measured. */
+  /** How long to wait before measuring memory, so that compaction can finish and freed memory can return to the operating system. */
   readonly settleMs: number;
-  /** etcd's gateway takes a few thousand keys a second, so its curve ends here. */
+  /** The largest key count that is measured for etcd, whose gateway accepts only a few thousand writes per second. */
   readonly etcdKeysMax: number;
   readonly nodes: readonly number[];
-  /** Bytes between nodes are counted in one of so many runs, since it takes a tenth of a second. */
+  /** Traffic between nodes is measured only once in this many runs, because reading the counters takes about 0.1 s. */
   readonly peerBytesEvery: number;
-  /** Jobs per queue run; none where a busy machine would have to wait for the library's timeouts. */
+  /** Jobs per run of the queue benchmark. 0 skips the benchmark, which on a busy machine may have to wait for BullMQ's timeouts. */
   readonly jobs: number;
 }
 

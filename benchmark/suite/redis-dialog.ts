@@ -1,16 +1,15 @@
 /**
- * The Redis protocol: `SET`, `GET`, `INCR`, and `SCAN` from a random cursor.
+ * A client for the Redis protocol: `SET`, `GET`, `INCR`, and `SCAN` from a random cursor.
  *
- * A write may be followed by a `WAIT`; both then count as one request. A read-modify-write is a `GET` and a `SET`, as
- * in YCSB's own Redis binding. `SCAN` answers keys without order or values, while YCSB means an ordered scan with
- * values.
+ * A write may be followed by a `WAIT`, and the pair counts as one request. A read-modify-write is a `GET` and a `SET`, as in YCSB's own
+ * Redis binding. `SCAN` returns only keys, in no particular order, whereas a YCSB scan is ordered and includes values.
  */
 
 import type { Answer, Dialog, DialogOptions, Step } from './dialog.ts';
 import { keyText } from './payload.ts';
 import { RedisReplyReader, type RedisReply } from './redis-reply-reader.ts';
 
-/** Any number below this is a valid cursor: Redis uses its low bits, and this store treats it as a token. */
+/** Any 64-bit number is a valid cursor: Redis uses its low bits, and mini-dynamo treats it as a ring token. */
 const cursorBits = 64n;
 const cursorParts = 2 ** 32;
 
@@ -20,12 +19,12 @@ export class RedisDialog implements Dialog {
   readonly #waitFor: number;
   readonly #wait: string;
   readonly #owed: Step[] = [];
-  /** The answer to the `SET` before a `WAIT`. */
+  /** The result of a write, held until the reply to its `WAIT` arrives. */
   #written: Answer | undefined;
-  /** Replies so far to the commands of one request. The last reply decides its outcome. */
+  /** The number of replies received so far for a multi-command request. The last reply determines the outcome. */
   #replies = 0;
 
-  /** `waitFor`: replicas beside the first that must have a write; 0 sends no `WAIT`. */
+  /** `waitFor` is the number of replicas, not counting the primary, that must acknowledge each write. With 0, no `WAIT` is sent. */
   constructor(options: DialogOptions, waitFor: number) {
     this.#options = options;
     this.#waitFor = waitFor;
@@ -92,7 +91,7 @@ function answerToWrite({ kind }: Step, reply: RedisReply): Answer {
   return isDone ? {} : { problem: problemOf(reply) };
 }
 
-/** A cursor and the list of keys: two elements, the second of which is an array. */
+/** A `SCAN` reply holds a cursor and an array of keys, so every string but one is a key. */
 function answerToScan(reply: RedisReply): Answer {
   return reply.kind === 'array' ? { entries: reply.texts - 1 } : { problem: problemOf(reply) };
 }

@@ -1,6 +1,6 @@
 /**
- * Reads RESP2 replies however they arrive. Strings are counted, and kept only for a caller that wants them; of an
- * array only the number of strings anywhere in it is reported.
+ * An incremental parser for RESP2 replies. It reports the length of a bulk string, and includes its contents only if `keepTexts` is set.
+ * For an array, it reports only the number of bulk strings in it, at any depth.
  */
 
 import { LineProtocolReader } from './line-protocol-reader.ts';
@@ -15,7 +15,7 @@ export type RedisReply =
 export class RedisReplyReader {
   readonly #onReply: (reply: RedisReply) => void;
   readonly #reader: LineProtocolReader;
-  /** Elements of an array that are still to come, nested ones included; 0 outside of an array. */
+  /** The number of array elements that have yet to arrive, including nested elements; 0 outside an array. */
   #elements = 0;
   #textsOfArray = 0;
 
@@ -29,12 +29,12 @@ export class RedisReplyReader {
     });
   }
 
-  /** Takes bytes, which may be reused afterwards. Throws if they are no reply. */
+  /** Parses received bytes, and throws if they are not valid RESP2. The caller may reuse the buffer afterwards. */
   feed(bytes: Buffer): void {
     this.#reader.feed(bytes);
   }
 
-  /** Returns the length of the string that a line announces. */
+  /** Parses one line. Returns the length of the bulk string that follows it, if any. */
   #takeLine(line: string): number | undefined {
     const rest = line.slice(1);
     switch (line[0]) {

@@ -1,27 +1,28 @@
 /**
- * Reads HTTP/1.1 responses off a keep-alive connection.
+ * Parses HTTP/1.1 responses from a keep-alive connection.
  *
- * Bodies are counted, and kept only for a caller that wants them. A response without a length (and not chunked, 204 or
- * 304), or one that is no HTTP at all, is an error: guessing where it ends would corrupt every measurement after it.
+ * It reports the length of each body, and includes the full body only if `keepBodies` is set. It throws on malformed HTTP, and on a
+ * response of unknown length (no Content-Length, not chunked, and not 204 or 304). Guessing where such a response ends would corrupt all
+ * later measurements.
  */
 
 import { LineProtocolReader } from './line-protocol-reader.ts';
 
-/** The prefix of a body that is kept in any case: it explains an error. */
+/** The length of the body prefix that is always kept, so that error responses can be diagnosed. */
 const explanationBytesMax = 1_024;
 
 export interface HttpResponse {
   readonly bodyBytes: number;
   /** Status line and headers. */
   readonly head: string;
-  /** Latin1 text; only a prefix unless bodies are kept. */
+  /** The body as latin1 text; only a prefix unless `keepBodies` is set. */
   readonly body: string;
 }
 
 export class ResponseParser {
   readonly #onResponse: (status: number, response: HttpResponse) => void;
   readonly #reader: LineProtocolReader;
-  /** The next line; a whole head counts as one. */
+  /** The kind of line that is expected next. The status line and headers together are read as one line, the `head`. */
   #expected: 'head' | 'length of chunk' | 'end of chunk' | 'trailer' = 'head';
   #head = '';
   #status = 0;
@@ -43,7 +44,7 @@ export class ResponseParser {
     this.#reader.lineEnd = '\r\n\r\n';
   }
 
-  /** Takes bytes of responses, which may be reused afterwards. Throws if a response has no known length. */
+  /** Parses received bytes. Throws if a response is malformed or has no known length. The caller may reuse the buffer afterwards. */
   feed(bytes: Buffer): void {
     this.#reader.feed(bytes);
   }

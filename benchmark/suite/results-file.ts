@@ -1,4 +1,4 @@
-/** Reads, merges and writes the results. Sections that were measured now replace those that the file has. */
+/** Reads, merges and writes the results file. Newly measured sections replace the same sections in the file. */
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import type { Processors } from './machine.ts';
 import { resultsSchema, sectionNames, type Results, type SectionName } from './results.ts';
 
-/** The results of a file; undefined where there is none. Throws for a file of another format. */
+/** Reads a results file; undefined if it does not exist. Throws if its format is different. */
 export function readResults(path: string): Results | undefined {
   if (!existsSync(path)) return undefined;
   const parsed = resultsSchema.safeParse(JSON.parse(readFileSync(path, 'utf8')));
@@ -15,8 +15,8 @@ export function readResults(path: string): Results | undefined {
 }
 
 /**
- * The earlier results that are kept when sections are measured on these CPUs. Results of two machines must not be mixed: a run of all
- * sections replaces another machine's results, and a partial run throws.
+ * Returns the earlier results to keep when `sections` are measured on the machine that `now` describes. Results from two machines must not
+ * be mixed. If the earlier results are from another machine, they are discarded for a full run, and this function throws for a partial run.
  */
 export function resultsToKeep(
   before: Results | undefined,
@@ -31,7 +31,7 @@ export function resultsToKeep(
   );
 }
 
-/** Joins the results of two runs on the same machine. */
+/** Merges the results of two runs on the same machine. */
 export function mergedResults(before: Results | undefined, now: Results): Results {
   if (before === undefined) return now;
   const servers = new Map([...before.servers, ...now.servers].map((server) => [server.id, server]));
@@ -45,7 +45,7 @@ export function mergedResults(before: Results | undefined, now: Results): Result
   };
 }
 
-/** Writes what the schema allows, and nothing else. One line for each point keeps differences readable. */
+/** Validates the results against the schema, and writes them. Each data point gets its own line, which keeps diffs readable. */
 export function writeResults(path: string, results: Results): void {
   const checked = resultsSchema.parse(results);
   mkdirSync(dirname(path), { recursive: true });

@@ -1,12 +1,12 @@
 /**
- * The results file: every run of every point, for readers who doubt a figure.
+ * The schema of the results file. The file holds every run of every data point, so that readers can verify the numbers in the report.
  *
- * A section is measured in one go and replaced as a whole; sections may be of different days, and each records its date and commit.
+ * A section is measured in one go and replaced as a whole. Sections may be measured on different days, so each records its date and commit.
  */
 
 import * as z from 'zod';
 
-/** Grows when the meaning of a field changes; files of another format are not merged with. */
+/** The format version. Increment it when the meaning of a field changes. Files with different versions cannot be merged. */
 export const resultsFormat = 1;
 
 const latencySchema = z.strictObject({
@@ -17,43 +17,40 @@ const latencySchema = z.strictObject({
   max: z.number(),
 });
 
-/** One run. A field is null if this machine or this server cannot measure it. */
+/** One run. A field is null if it cannot be measured on this machine or for this server. */
 export const runSchema = z.strictObject({
   round: z.int().min(0),
   durationMs: z.number(),
   operations: z.int().min(0),
   operationsPerSecond: z.number(),
-  /**
-   * Latency of all operations. In a closed loop it is what a caller of that concurrency sees, and flatters a server
-   * that stalls.
-   */
+  /** The latency of all operations. In a closed loop it understates stalls, because clients send no new requests while they wait. */
   latencyMs: latencySchema,
   latencyMsByKind: z.record(z.string(), latencySchema).optional(),
-  /** Operations with an unexpected reply. */
+  /** The number of failed operations, by reason. */
   problems: z.record(z.string(), z.int()),
-  /** Conditional writes that were refused because another client had written. */
+  /** The number of conditional writes that were rejected because another client had written the key first. */
   conflicts: z.int().optional(),
   entriesPerScan: z.number().optional(),
-  /** An open loop: operations are begun at this rate, and latency counts from when each was meant to begin. */
+  /** The rate at which operations were scheduled (open loop only). Latency is then measured from each scheduled start time. */
   offeredPerSecond: z.number().optional(),
-  /** Delays of the load generator itself before it began an operation. */
+  /** How far behind schedule the load generator itself was when it started operations. */
   latenessMs: latencySchema.optional(),
   /** The maximum number of operations that waited for a free connection. */
   backlogMax: z.int().optional(),
-  /** The costs from here on are of all operations, those of the warm-up too. */
+  /** This and the following costs are averaged over all operations, including the warm-up. */
   serverCpuMsPer1000: z.number().nullable(),
   loaderCpuMsPer1000: z.number(),
-  /** Cores that other programs kept busy. */
+  /** The average number of cores that other programs used during the run. */
   neighbourCores: z.number().nullable(),
   clientBytesPerOperation: z.number(),
   peerBytesPerOperation: z.number().nullable(),
   diskBytesPerOperation: z.number().nullable(),
 });
 
-/** The memory and disk space of a server's keys, measured once for a number of keys. */
+/** A server's memory and disk usage, measured once per key count. */
 const footprintSchema = z.strictObject({
   residentBytes: z.number().nullable(),
-  /** The memory before these keys, warmed up with a thousand others. */
+  /** Resident memory before the keys were loaded, but after a warm-up with 1,000 keys. */
   baseResidentBytes: z.number().nullable(),
   diskBytes: z.number().nullable(),
   fillSeconds: z.number(),
@@ -61,9 +58,9 @@ const footprintSchema = z.strictObject({
 
 export const pointSchema = z.strictObject({
   server: z.string(),
-  /** The operation: a workload's letter, `PUT`, `GET`, or a command. */
+  /** The operation: a YCSB workload letter, `PUT`, `GET`, or a command. */
   operation: z.string(),
-  /** The position on the section's axis: connections, keys, bytes, nodes or a share of the capacity; 0 without an axis. */
+  /** The point's x value: connections, keys, bytes, nodes or a fraction of capacity, depending on the section. 0 if there is no x axis. */
   at: z.number(),
   runs: z.array(runSchema),
   footprint: footprintSchema.optional(),
@@ -86,7 +83,7 @@ const sectionSchema = z.strictObject({
   measuredAt: z.iso.datetime(),
   commit: z.string(),
   profile: z.string(),
-  /** Settings that hold for all points, for people. */
+  /** Human-readable settings that apply to all points in the section. */
   settings: z.record(z.string(), z.string()),
   points: z.array(pointSchema),
 });
@@ -99,7 +96,7 @@ export const resultsSchema = z.strictObject({
     memoryBytes: z.number(),
     system: z.string(),
     node: z.string(),
-    /** One write of a page and its fsync on the disk of the temporary folder, in microseconds. */
+    /** The time to write and fsync one page in the temporary folder, in microseconds. */
     syncUs: z.strictObject({ p50: z.number(), p99: z.number() }),
   }),
   servers: z.array(

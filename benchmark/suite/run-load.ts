@@ -1,15 +1,16 @@
 /**
  * Runs a load against a server, in a closed or an open loop.
  *
- * In a closed loop every connection has a fixed number of operations in flight, and starts the next when one is answered. When the
- * server stalls, fewer are begun, so percentiles flatter it (Tene's "coordinated omission"): they are not shown
- * as what users see.
+ * In a closed loop, every connection keeps a fixed number of operations in flight, and starts a new operation when one completes. When the
+ * server stalls, fewer operations start, so the percentiles understate the stall (Tene's "coordinated omission"). They are therefore not
+ * presented as the latency that users see.
  *
- * In an open loop operations begin at times drawn beforehand (exponential gaps, as independent users make), whatever the
- * server does, and latency counts from when an operation was *meant* to begin. One that finds all connections busy waits,
- * and its waiting counts. Clients may time out and try again, which makes an overload worse. The loop sleeps for a
- * tenth of a millisecond at most where nothing is due, since timers are good to a millisecond only; how late the generator
- * itself was is recorded too.
+ * In an open loop, operations are scheduled regardless of the server's progress, with exponentially distributed gaps that model independent
+ * users. Latency is measured from the *scheduled* start, so it includes any wait for a free connection. Clients may time out and retry,
+ * which makes an overload worse.
+ *
+ * Timers have only millisecond resolution, so between operations the open loop blocks instead, for at most 0.1 ms at a time. It also
+ * records how far it falls behind schedule.
  */
 
 import type { RecordableHistogram } from 'node:perf_hooks';
@@ -32,7 +33,7 @@ interface Paced {
   readonly startedMs: number;
   readonly lateness: RecordableHistogram | undefined;
   readonly backlogMax: number;
-  /** Operations that were begun, or meant to be, and had no answer when time was up. */
+  /** The number of scheduled operations, sent or not, that had no reply when the run ended. */
   readonly unanswered: number;
 }
 
@@ -78,12 +79,12 @@ function closedLoop(spec: LoadSpec): Driver {
           { length: spec.pipeline },
           () =>
             new Promise<void>((resolve) => {
-              // One operation is begun even if the machine stalled until the end of a short run.
+              // Always start at least one operation, even if the machine stalled for the whole of a short run.
               let hasBegun = false;
               const next = (): void => {
                 const nowMs = performance.now();
                 if (hasBegun && nowMs >= endMs) {
-                  // If a run is shorter than its operations, all started operations count.
+                  // Keep counting past the end until there is one result per slot, in case operations take longer than the run.
                   if (flow.operations >= slots) flow.stopCounting();
                   resolve();
                   return;
@@ -177,11 +178,11 @@ function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kin
 
 interface Attempt {
   readonly meantMs: number;
-  /** The number of the attempt, from 1 on. */
+  /** The attempt number, starting at 1. */
   readonly number: number;
 }
 
-/** Attempts that wait for a connection: first in, first out. */
+/** A FIFO queue of attempts that are waiting for a free connection. */
 class AttemptQueue {
   #attempts: Attempt[] = [];
   #first = 0;

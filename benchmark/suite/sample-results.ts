@@ -1,4 +1,4 @@
-/** Results with one section, for tests. */
+/** Sample results with one section, for tests. */
 
 import { resultsFormat, type Results, type Run, type Section } from './results.ts';
 

@@ -1,4 +1,4 @@
-/** The median, minimum and maximum of a few measurements, which is how the report summarizes runs. */
+/** The median, minimum and maximum of a few measurements, which is how the report summarises runs. */
 
 export interface Spread {
   readonly min: number;

@@ -1,4 +1,7 @@
-/** Clusters of this store to measure: started by `up`, and left alone until the nodes know each other; and Redis clients of them. */
+/**
+ * Starts mini-dynamo clusters for benchmarks with `mini-dynamo up`, and waits until they have settled. Also creates Redis clients for their
+ * nodes.
+ */
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -14,16 +17,16 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { textOf, type RunningServer } from '../server-process.ts';
 import { clusterPids } from './process-stats.ts';
 
-/** The groups in the nodes file of a new cluster. Keys of the other sections lie outside of them. */
+/** The key groups that a new cluster's nodes file has by default. Benchmarks of independent keys use keys outside these groups. */
 export const groups = ['{}', 'bull:'];
 const settledWithinMs = 60_000;
 
 export interface RunningStore extends RunningServer {
-  /** The nodes, which a benchmark may stop and start. */
+  /** The cluster, whose nodes a benchmark may stop and restart. */
   readonly cluster: ThrowawayCluster;
 }
 
-/** Starts so many nodes; N = 3 and quorums of 2 from three nodes on. */
+/** Starts a cluster of `nodes` nodes, and waits until it has settled. With three or more nodes, N = 3 and R = W = 2. */
 export async function startStore(nodes: number, settings: object = { groups }): Promise<RunningStore> {
   const server = await startVersion(mainPath(), { nodes, settings });
   const areSettled = async (): Promise<boolean> =>
@@ -33,7 +36,7 @@ export async function startStore(nodes: number, settings: object = { groups }): 
   throw new Error('the nodes of the store did not find each other');
 }
 
-/** Starts nodes by the `main.ts` of any checkout. */
+/** Starts a cluster with `program`, which may be the `main.ts` of any checkout. */
 export async function startVersion(
   program: string,
   { nodes, settings }: { readonly nodes: number; readonly settings?: object },
@@ -57,8 +60,10 @@ export async function startVersion(
 }
 
 /**
- * A node is ready before it has found all its peers, before its "not found" counts toward read quorums, and before the members
- * have agreed on the compatibility level, for which requests wait a moment.
+ * Whether a node has settled. Readiness is not enough, because a ready node may still be waiting for three things:
+ * - connections to all its peers;
+ * - the anti-entropy that must finish before its "not found" replies count towards read quorums;
+ * - agreement on the cluster's compatibility level, without which requests are briefly delayed.
  */
 async function isSettled(url: URL): Promise<boolean> {
   const { level, members } = clusterSchema.parse(JSON.parse(await textOf(new URL('/cluster', url))));
@@ -70,6 +75,6 @@ export function redisClient(
   { address: { host, port } }: ClusterNode,
   options: Omit<RedisOptions, 'replyMapping'>,
 ): Redis {
-  // Requests report their errors themselves. Without a listener an error event would crash the program.
+  // Each request reports its own error. Without a listener, an `error` event would crash the program.
   return new Redis(port, host, options).on('error', () => undefined);
 }

@@ -1,9 +1,9 @@
 /**
- * A chart as SVG, drawn beforehand by Observable Plot: it needs no script, prints, and takes its colours from the page, so that
- * it follows light and dark.
+ * Renders a chart as static SVG with Observable Plot. The chart needs no JavaScript and can be printed. It takes its colours from the page,
+ * so it follows the light or dark theme.
  *
- * A mark is the median of some runs; the whisker behind it goes from the minimum to the maximum. Every mark shows its numbers on hover, and
- * the table beneath a chart has them all.
+ * Each mark shows the median of several runs, with a whisker from the minimum to the maximum. Hovering over a mark shows its numbers, which
+ * are also in the table below the chart.
  */
 
 import { barY, dot, line, plot, ruleX } from '@observablehq/plot';
@@ -13,7 +13,7 @@ import type { Spread } from '../spread.ts';
 import { escaped, numberText, shortText } from './number-text.ts';
 
 export interface Series {
-  /** The number of its colour, and of its shape. */
+  /** The index that selects the colour and marker shape of the series. */
   readonly colour: number;
   readonly name: string;
   readonly points: readonly { readonly x: number; readonly y: Spread }[];
@@ -22,7 +22,7 @@ export interface Series {
 export interface Chart {
   readonly title: string;
   readonly xTitle: string;
-  /** An axis of discrete steps is evenly spaced; an axis of measured values is logarithmic. */
+  /** The x scale: `point` spaces discrete values evenly, and `log` is for measured values. */
   readonly xKind: 'point' | 'log';
   readonly xText: (value: number) => string;
   readonly yKind: 'linear' | 'log';
@@ -32,10 +32,10 @@ export interface Chart {
 
 /** A shape for each colour, for readers who cannot tell the colours apart. */
 const shapes = ['circle', 'square', 'triangle', 'diamond'];
-/** Plot makes its elements in a document, and Node has none, nor the types of one. */
+/** Plot needs a DOM document to create its elements. Node has neither a DOM nor its type declarations. */
 const { document } = parseHTML('<!doctype html><html><body></body></html>') as { readonly document: unknown };
 
-/** The chart in a `figure`, with its title. */
+/** Renders the chart and its title as a `figure` element. */
 export function chartHtml({ title, xTitle, xKind, xText, yKind, mark, series }: Chart): string {
   const rows = series.flatMap(({ colour, name, points }) =>
     points.map(({ x, y }) => ({
@@ -48,7 +48,7 @@ export function chartHtml({ title, xTitle, xKind, xText, yKind, mark, series }: 
     })),
   );
   const axis = { label: xTitle, labelAnchor: 'center', labelArrow: 'none', tickFormat: xText } as const;
-  // Bars and dots of one step stand side by side, and lines share their points.
+  // Bars and dots with the same x value are drawn side by side. Lines share the same x positions.
   const isLine = mark === 'line';
   const place = isLine ? { x: 'x' } : { fx: 'x', x: 'colour' };
   const at = { ...place, y: 'median', title: 'text' };
@@ -86,7 +86,7 @@ export function chartHtml({ title, xTitle, xKind, xText, yKind, mark, series }: 
   return `<figure><figcaption>${escaped(title)}</figcaption>${chart.outerHTML}</figure>`;
 }
 
-/** `12,300 (11,900 to 12,800)`, or the figure alone where there was one run. */
+/** Formats a spread as `12,300 (11,900 to 12,800)`, or as a single number if all runs gave the same result. */
 function spreadText({ min, median, max }: Spread): string {
   if (min === max) return numberText(median);
   return `${numberText(median)} (${numberText(min)} to ${numberText(max)})`;

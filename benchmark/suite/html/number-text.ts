@@ -1,4 +1,4 @@
-/** Formats numbers for people: three significant digits, with units for large numbers. */
+/** Formats numbers for display: three significant digits, with units for large numbers. */
 
 import type { Spread } from '../spread.ts';
 
@@ -6,21 +6,21 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 const gibibyte = 1024 * mebibyte;
 
-/** `12,300`, `45.6`, `0.0789`. */
+/** Formats a number with three significant digits, such as `12,300`, `45.6` or `0.0789`. */
 export function numberText(value: number): string {
   if (value === 0) return '0';
   const rounded = Number(value.toPrecision(3));
   return Math.abs(rounded) >= 1_000 ? rounded.toLocaleString('en-US') : String(rounded);
 }
 
-/** `12.3k`, for the ends of axes. */
+/** Formats a number compactly for axis labels, such as `12.3k`. */
 export function shortText(value: number): string {
   if (value >= 1e6) return `${Number((value / 1e6).toPrecision(3))}M`;
   if (value >= 1e3) return `${Number((value / 1e3).toPrecision(3))}k`;
   return String(Number(value.toPrecision(3)));
 }
 
-/** `64 KiB`, for lengths that are powers of two or nearly so. */
+/** Formats a size in binary units, such as `64 KiB`. */
 export function bytesText(value: number): string {
   if (value >= gibibyte) return `${numberText(value / gibibyte)} GiB`;
   if (value >= mebibyte) return `${numberText(value / mebibyte)} MiB`;
@@ -36,7 +36,7 @@ export function escaped(text: string): string {
     .replaceAll('"', '&quot;');
 }
 
-/** The median, and in smaller type the minimum and the maximum. */
+/** Formats a table cell: the median, followed by the minimum and maximum in smaller type. */
 export function cellHtml(spread: Spread | undefined): string {
   if (spread === undefined) return '';
   const { min, median, max } = spread;

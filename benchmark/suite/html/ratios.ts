@@ -1,12 +1,15 @@
 /**
- * Ratios of this store to other servers. Each compares two runs of the same round, seconds apart, so that other load on the machine affects
- * both.
+ * Throughput ratios between mini-dynamo and other servers. Each ratio compares two runs from the same round. They are only seconds apart,
+ * so other load on the machine affects both.
  */
 
 import type { Point } from '../results.ts';
 import { spreadOf, type Spread } from '../spread.ts';
 
-/** The servers that each protocol of the store is compared with: one with similar guarantees, and one that does minimal work. */
+/**
+ * The pairs of servers to compare. Each mini-dynamo protocol is compared with a server that gives similar guarantees, and with one that
+ * does minimal work.
+ */
 export const comparisons: readonly { readonly ours: string; readonly theirs: string }[] = [
   { ours: 'store-redis', theirs: 'redis-durable' },
   { ours: 'store-redis', theirs: 'redis-plain' },
@@ -15,7 +18,7 @@ export const comparisons: readonly { readonly ours: string; readonly theirs: str
   { ours: 'store-http', theirs: 'url' },
 ];
 
-/** Our throughput divided by theirs, round by round; undefined where either was not measured. */
+/** Our throughput divided by theirs, computed per round; undefined if either server was not measured. */
 export function ratioOf(ours: Point | undefined, theirs: Point | undefined): Spread | undefined {
   if (ours === undefined || theirs === undefined) return undefined;
   return spreadOf(

@@ -1,4 +1,4 @@
-/** A section of the report: text, charts, ratios, and a table of every figure. */
+/** Renders one section of the report: text, charts, ratios, and a table of all measurements. */
 
 import type { Point, Section, SectionName } from '../results.ts';
 import { spreadOf, type Spread } from '../spread.ts';
@@ -8,7 +8,7 @@ import { comparisons, ratioOf } from './ratios.ts';
 import { views, workloadLetters, type ChartView, type Column, type SectionView } from './views.ts';
 
 export interface Legend {
-  /** Names of servers by their ids, in the order of their colours. */
+  /** Server names by id. A server's position in the map determines its colour. */
   readonly names: ReadonlyMap<string, string>;
 }
 
@@ -27,7 +27,7 @@ export function sectionHtml(name: SectionName, section: Section, legend: Legend)
   ].join('\n');
 }
 
-/** Reports how busy the machine was with other programs: absolute numbers suffer most from that, ratios and CPU least. */
+/** Describes how much CPU other programs used. Such load affects absolute numbers most, and ratios and CPU time per operation least. */
 function disturbanceText({ points }: Section): string {
   const spread = spreadOf(points.flatMap(({ runs }) => runs.map(({ neighbourCores }) => neighbourCores)));
   if (spread === undefined) return 'nobody knows what else the machine did';
@@ -72,7 +72,7 @@ function chartOf(chart: ChartView, view: SectionView, section: Section, { names 
   });
 }
 
-/** Throughput of this store divided by that of others, for every point of a closed loop that both have. */
+/** A table of mini-dynamo's throughput divided by each other server's, for every closed-loop data point. */
 function ratioTable(view: SectionView, section: Section, { names }: Legend): string {
   const closed = section.points.filter(({ runs }) => runs[0]?.offeredPerSecond === undefined);
   const keyOf = ({ operation, at }: Point): string => `${operation} ${at}`;
@@ -90,7 +90,7 @@ function ratioTable(view: SectionView, section: Section, { names }: Legend): str
     const cells = shown.map(({ ours, theirs }) => {
       const of = (server: string): Point | undefined =>
         closed.find((each) => each.server === server && keyOf(each) === key);
-      // Their scans are not the same work.
+      // YCSB workload E (scans) is comparable only with Redis, because scans on the other servers do different work.
       const isComparable = point.operation !== 'E' || theirs.startsWith('redis');
       return `<td>${isComparable ? cellHtml(ratioOf(of(ours), of(theirs))) : 'not the same work'}</td>`;
     });
@@ -117,7 +117,7 @@ function valueTable(name: SectionName, view: SectionView, section: Section, { na
   return `<div class="wide"><table><thead><tr><th></th><th>server</th>${heads}${slope}<th>problems</th></tr></thead><tbody>${rows.join('')}</tbody></table></div>`;
 }
 
-/** The growth of a server's memory since the point before, for each further key. */
+/** For each data point, the server's memory growth since its previous point, in bytes per additional key. */
 function slopesOf(section: Section): ReadonlyMap<Point, string> {
   const slopes = new Map<Point, string>();
   const before = new Map<string, Point>();

@@ -1,4 +1,4 @@
-/** The first screen of the report. */
+/** Renders the summary at the top of the report. */
 
 import type { Results } from '../results.ts';
 import { originOf, summaryOf, type SummaryTable } from '../summary.ts';

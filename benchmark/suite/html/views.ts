@@ -1,10 +1,10 @@
-/** The parts of the report by section: its charts, the columns of its table, and how to read them. */
+/** Defines how the report presents each section: its charts, table columns and explanatory text. */
 
 import type { Point, Run, SectionName } from '../results.ts';
 import { workloadTitles, type WorkloadName } from '../mix.ts';
 import { bytesText, numberText, shortText } from './number-text.ts';
 
-/** A figure of one run; null where it is not known. */
+/** Extracts one metric from a run; null if it is unknown. */
 export type Figure = (run: Run, point: Point) => number | null;
 
 export interface ChartView {
@@ -13,7 +13,7 @@ export interface ChartView {
   readonly y: Figure;
   readonly yKind: 'linear' | 'log';
   readonly mark: 'line' | 'dot' | 'bar';
-  /** Replaces the section's axis. */
+  /** Overrides the section's x axis. */
   readonly x?: { readonly title: string; readonly of: (point: Point) => number };
 }
 
@@ -24,7 +24,7 @@ export interface Column {
 
 export interface SectionView {
   readonly title: string;
-  /** How to read it, in a few sentences of HTML. */
+  /** A few sentences of HTML that explain how to read the section. */
   readonly text: string;
   readonly axis: { readonly title: string; readonly text: (value: number) => string };
   readonly charts: readonly ChartView[];
@@ -67,7 +67,7 @@ const closedTail: readonly Column[] = [
 ];
 const neighbours: Column = { title: 'cores used by others', figure: (run) => run.neighbourCores };
 
-/** The letters of YCSB are numbers on an axis. */
+/** The YCSB workload letters. A letter's index is its position on the x axis. */
 export const workloadLetters = Object.keys(workloadTitles) as readonly WorkloadName[];
 const workloadAxis = {
   title: 'workload',

@@ -1,6 +1,6 @@
 /**
- * The report: one HTML file that needs nothing else. Scripts, fonts and pictures stay out, so it can be sent by mail
- * and read in ten years.
+ * Writes the report as one self-contained HTML file. It has no scripts, fonts or images, so it can be emailed, and will still be readable
+ * in ten years.
  */
 
 import { writeFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ export function writeReport(path: string, results: Results): void {
   writeFileSync(path, reportHtml(results));
 }
 
-/** Lines of a report that would run something or fetch it from elsewhere; empty for a good one. */
+/** Returns the lines of a report that would run a script or fetch an external resource. A valid report has none. */
 export function outsideReferences(html: string): readonly string[] {
   const outside =
     /<(?:script|iframe|link|img|object|embed)\b|\b(?:src|srcset)=|\bhref="(?!#)|\burl\(|@import\b/gi;

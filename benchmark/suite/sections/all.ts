@@ -1,4 +1,4 @@
-/** The sections of the suite, by their names in the results. */
+/** The sections of the benchmark suite, keyed by their names in the results file. */
 
 import {
   allStarted,
@@ -44,20 +44,23 @@ export const sectionServers: Readonly<Partial<Record<SectionName, readonly Conte
   nodes: [storeHttp],
 };
 
-/** YCSB's records: ten fields of a hundred bytes. */
+/** The size of a YCSB record: ten fields of 100 bytes. */
 const recordBytes = 1_000;
 /** The open-loop rate, as a fraction of the server's own capacity: busy, but not overloaded. */
 const workloadShare = 0.7;
-/** A rate that every server holds on two cores, so that latencies are those of requests and not of a growing queue. */
+/** A request rate that every server can sustain on two cores, so that latencies do not include a growing backlog. */
 const commonPerSecond = 2_000;
-/** Fewer than elsewhere: 64 requests of a mebibyte would measure how memory is copied, and little else. */
+/**
+ * The connection count for the value size section. It is lower than usual, because 64 concurrent 1 MiB requests would mostly measure memory
+ * copying.
+ */
 const sizesConnections = 16;
-/** The total size of the values of one length, so that large values have fewer keys. */
+/** The maximum size of the data set for each value size. Larger values therefore use fewer keys. */
 const sizesBytesMax = 64 * 1024 * 1024;
 
 /**
- * YCSB's workloads A to F: first in a closed loop, which measures a server's capacity, then in an open loop at a share of
- * that, which measures the latency that users see.
+ * Runs YCSB workloads A to F. Each runs first in a closed loop, to measure the server's capacity. It then runs in an open loop at a
+ * fraction of that capacity, to measure the latency that users see.
  */
 async function measureWorkloads(bench: Bench): Measured {
   const { profile } = bench;
@@ -78,7 +81,7 @@ async function measureWorkloads(bench: Bench): Measured {
   return { points, settings };
 }
 
-/** Latency by load: half reads and half updates, at rates that do not depend on answers. */
+/** Measures latency at several open-loop rates, with half reads and half updates. */
 async function measureLatency(bench: Bench): Measured {
   const { keys, rounds, capacityShares } = bench.profile;
   await fillAll(bench, { to: keys, valueBytes: shortValueBytes });
@@ -98,7 +101,7 @@ async function measureLatency(bench: Bench): Measured {
   return { points, settings: { ...usualSettings(bench), operations: 'half reads, half updates' } };
 }
 
-/** Writes alone and reads alone, with one connection and with many. */
+/** Measures write-only and read-only loads at several connection counts. */
 async function measureConcurrency(bench: Bench): Measured {
   const { keys, connections: counts } = bench.profile;
   await fillAll(bench, { to: keys, valueBytes: shortValueBytes });
@@ -111,7 +114,7 @@ async function measureConcurrency(bench: Bench): Measured {
   return { points, settings: { keys: String(keys), 'value bytes': String(shortValueBytes) } };
 }
 
-/** Uniformly drawn keys, compared with hot keys by Zipf's law. */
+/** Compares a uniform key distribution with a Zipfian one, which has hot keys. */
 async function measureDistribution(bench: Bench): Measured {
   await fillAll(bench, { to: bench.profile.keys, valueBytes: shortValueBytes });
   const spec = usualLoad(bench);
@@ -124,7 +127,7 @@ async function measureDistribution(bench: Bench): Measured {
   return { points: await measurePutsThenGets(bench, loads), settings: usualSettings(bench) };
 }
 
-/** Values from 16 bytes to a mebibyte. */
+/** Measures value sizes from 16 bytes to 1 MiB. */
 async function measureSizes(bench: Bench): Measured {
   const points: Point[] = [];
   for (const valueBytes of bench.profile.valueBytes) {
@@ -138,7 +141,7 @@ async function measureSizes(bench: Bench): Measured {
   return { points, settings: { connections: String(sizesConnections), keys } };
 }
 
-/** Clients that send several requests before they read an answer, which only the Redis protocol allows. */
+/** Measures pipelining, in which clients send several requests before reading a reply. Only Redis-protocol servers take part. */
 async function measurePipelining(bench: Bench): Measured {
   const redis = bench.contestants.filter(({ dialog }) => dialog.kind === 'redis');
   await fillAll({ ...bench, contestants: redis }, { to: bench.profile.keys, valueBytes: shortValueBytes });
@@ -152,8 +155,8 @@ async function measurePipelining(bench: Bench): Measured {
 }
 
 /**
- * More nodes on one machine. Each write still goes to three of them, so this measures the cost of a larger cluster, not
- * the gain from more machines.
+ * Measures clusters of several sizes on one machine. Each write still goes to three nodes, so this shows the overhead of a larger cluster,
+ * not the gain from more machines.
  */
 async function measureNodes(bench: Bench): Measured {
   const { keys, nodes: sizes } = bench.profile;
@@ -174,7 +177,7 @@ async function measureNodes(bench: Bench): Measured {
   }
 }
 
-/** An atomic update compared with a plain write: over many keys, and on one hot key. */
+/** Compares an atomic update (`INCR`) with a blind write (`SET`), both over many keys and on one hot key. */
 async function measureCounters(bench: Bench): Measured {
   const redis = bench.contestants.filter(({ dialog }) => dialog.kind === 'redis');
   const points: Point[] = [];
@@ -182,7 +185,7 @@ async function measureCounters(bench: Bench): Measured {
     for (const [operation, mix] of [['SET', puts] as const, ['INCR', counts] as const]) {
       const spec = { ...usualLoad(bench), keys, mix };
       const plans = redis.map((contestant) => ({ contestant, operation, at: keys, spec }));
-      // Earlier sections have created the keys of `SET`, and had its code compiled. This run does the same for counters, and doesn't count.
+      // Earlier sections have already created the keys for `SET` and warmed up its code. This unmeasured run does the same for `INCR`.
       const warmUp = plans.map((plan) => ({ ...plan, spec: { ...spec, durationMs: 30 * spec.durationMs } }));
       if (mix === counts && keys > 1) await measureAlternately(bench, warmUp, 1);
       points.push(...(await measureAlternately(bench, plans, bench.profile.rounds)));
@@ -194,11 +197,11 @@ async function measureCounters(bench: Bench): Measured {
 
 interface Load extends Omit<PointPlan, 'operation' | 'spec'> {
   readonly spec: Omit<RunSpec, 'mix'>;
-  /** The distribution of keys; even by default. */
+  /** The distribution of keys; uniform by default. */
   readonly distribution?: KeyDistribution;
 }
 
-/** Measures these loads side by side: first writes alone, then reads alone. */
+/** Measures the loads alternately: first with only writes, then with only reads. */
 async function measurePutsThenGets(bench: Bench, loads: readonly Load[]): Promise<Point[]> {
   const points: Point[] = [];
   for (const [operation, { shares }] of [['PUT', puts] as const, ['GET', gets] as const]) {
@@ -210,7 +213,7 @@ async function measurePutsThenGets(bench: Bench, loads: readonly Load[]): Promis
   return points;
 }
 
-/** Runs the loads in an open loop, at a share of each server's throughput in the closed one. */
+/** Runs the loads in an open loop, at the fraction `share` of each server's closed-loop throughput. */
 async function measureOpen(
   bench: Bench,
   plans: readonly PointPlan[],

@@ -1,7 +1,8 @@
 /**
- * The memory, the files and the latency of one process as its keys grow.
+ * Measures the memory, disk usage and latency of a single server process as its key count grows.
  *
- * One node of the store, one Redis and one member of etcd, each started for this, grow from step to step together.
+ * This section starts its own servers: one mini-dynamo node, one Redis server and one etcd member. All are filled to each key count and
+ * measured, before moving on to the next count.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,8 +1,8 @@
 /**
- * Jobs of a queue: BullMQ, as it comes from npm, enqueues and processes them at the same time.
+ * The job queue benchmark: unmodified BullMQ from npm enqueues and processes jobs concurrently.
  *
- * One process holds a queue and a worker at each node, and does nothing for a job. It is the load generator, and the bottleneck for a fast
- * server.
+ * One client process runs a `Queue` and a `Worker` for each node, and the jobs are no-ops. That process is the load generator, and becomes
+ * the bottleneck if the server is fast.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -31,7 +31,7 @@ export async function measureQueues(bench: Bench): Promise<Pick<Section, 'settin
   const plans = bench.contestants
     .filter(({ dialog }) => dialog.kind === 'redis')
     .map((contestant) => ({ contestant, operation: 'job', at: atOnce }));
-  // Code gets compiled in these runs, which don't count.
+  // Warm up the JIT compiler. These runs are not measured.
   for (const { contestant } of plans)
     for (let count = 0; count < 2 * rounds; count++) await measureJobs(contestant, { jobs, round: 0 });
   const points: Point[] = await alternately(bench, plans, {
@@ -50,13 +50,14 @@ export async function measureJobs(
     connection: { host, port: Number(port), maxRetriesPerRequest: null },
   }));
   const adding = connections.map((options) => new Queue<number>(name, options).on('error', ignore));
-  // The key groups of a new cluster take effect once its nodes have agreed on them.
+  // Add and remove a dummy job first. A new cluster may reject jobs until its nodes have agreed on the key groups (keys that are stored
+  // together).
   await (await added(adding[0], -1))?.remove();
   const addedAtMs: number[] = [];
   const begun = new Set<number>();
   const waited = latencies();
   const done = createDeferred<void>();
-  // A worker may not hear that a job is completed, and then begins it again.
+  // A job can run twice if its worker misses the reply that confirms its completion.
   const work = ({ data }: Job<number>): Promise<void> => {
     if (!begun.has(data)) countMs(waited, performance.now() - (addedAtMs[data] ?? 0));
     begun.add(data);
@@ -103,7 +104,7 @@ export async function measureJobs(
   };
 }
 
-/** Adds a job, again if need be: a busy server may refuse it for a moment. */
+/** Adds a job, retrying on errors, because a busy server may briefly reject it. */
 async function added(queue: Queue<number> | undefined, data: number): Promise<Job<number> | undefined> {
   const endMs = performance.now() + addedWithinMs;
   for (;;) {
