@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 /**
- * The command `mini-dynamo`, in plain JavaScript. It loads the real program: the TypeScript source in a
- * checkout, the compiled one in a package, which needs no more than Node 20. Where Node is too old for the
- * source, it runs itself again under the pinned runtime, or tells the user how to get a newer Node.
+ * The `mini-dynamo` launcher, in plain JavaScript. In a checkout it loads the TypeScript source. In an installed package it loads the
+ * compiled program, which needs only Node 20. If Node is too old for the source, the launcher re-executes itself under the pinned Node
+ * runtime that npm installs, or tells the user how to get a newer Node.
  *
- * A new checkout gets its packages here, since `npx mini-dynamo` may be the first command in it.
+ * It also installs the dependencies of a fresh checkout, since `npx mini-dynamo` may be the first command run there.
  */
 
 import { spawn, spawnSync } from 'child_process';
@@ -40,7 +40,7 @@ if (problem !== undefined) {
   }
 }
 
-/** Returns whether the packages of this checkout are there now. */
+/** Installs the checkout's dependencies, and returns whether that succeeded. */
 function install() {
   console.error('This checkout has no packages yet: npm installs them, which can take minutes.');
   /** @type {import('child_process').SpawnSyncOptions} */
@@ -56,7 +56,7 @@ function install() {
 function runUnder(executable) {
   const script = fileURLToPath(import.meta.url);
   const child = spawn(executable, [script].concat(process.argv.slice(2)), { stdio: 'inherit' });
-  // A terminal signals both processes itself, also where their input is a file, and the program must not get a signal twice.
+  // A terminal sends SIGINT and SIGHUP to both processes, even if stdin is redirected. Forwarding them would deliver them twice.
   const isInTerminal = [0, 1, 2].some((stream) => isatty(stream));
   process.on('SIGTERM', () => child.kill('SIGTERM'));
   process.on('SIGINT', () => isInTerminal || child.kill('SIGINT'));

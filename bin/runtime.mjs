@@ -1,8 +1,8 @@
 /**
- * The oldest supported Node, and the pinned runtime that npm installs in a checkout.
+ * The minimum supported Node version, and the pinned runtime: a fixed version of Node that npm installs in a checkout.
  *
- * This file uses only the JavaScript of Node 12, because it must still print a clear message on a Node that
- * is too old for all other files. docs/decisions/dependencies.md gives the reasons for a pinned runtime.
+ * This file uses only JavaScript that Node 12 supports, because it must print a clear message on a Node that is too old for all other
+ * files. docs/decisions/dependencies.md gives the reasons for a pinned runtime.
  */
 
 import { existsSync, readFileSync } from 'fs';
@@ -25,7 +25,7 @@ export const runtimePackages = {
 };
 
 /**
- * Whether a version such as `20.11.1` runs the sources.
+ * Whether a Node version, such as `20.11.1`, can run the TypeScript sources.
  * @param {string} version
  * @returns {boolean}
  */
@@ -34,7 +34,7 @@ export function isSupported(version) {
 }
 
 /**
- * Whether a version runs the compiled program of a package.
+ * Whether a Node version can run the compiled program in the published package.
  * @param {string} version
  * @returns {boolean}
  */
@@ -44,8 +44,8 @@ export function runsPackage(version) {
 }
 
 /**
- * The path of the pinned runtime's executable. Undefined if npm has installed none, on other platforms or
- * with `--omit=optional`, or if the installed one is too old too.
+ * The path of the pinned runtime's executable. Undefined if the runtime is too old or is not installed, as on an unsupported platform or
+ * with `--omit=optional`.
  * @returns {string | undefined}
  */
 export function pinnedRuntime() {
@@ -64,7 +64,7 @@ export function pinnedRuntime() {
 }
 
 /**
- * The message for users with an old Node and without the pinned runtime.
+ * The error message shown when Node is too old and no pinned runtime is available.
  * @param {string} version
  * @param {boolean} isCheckout
  * @returns {string}
@@ -81,8 +81,8 @@ export function tooOldMessage(version, isCheckout = true) {
 }
 
 /**
- * A message if an argument is not UTF-8; undefined if all are. Node replaces every byte that is not UTF-8
- * with the same character, so two different keys could become one.
+ * Returns an error message if an argument is not valid UTF-8, otherwise undefined. Node replaces every invalid byte with U+FFFD, so two
+ * different keys could collide.
  * @param {readonly string[]} commandLine
  * @returns {string | undefined}
  */
@@ -96,7 +96,7 @@ export function argumentsProblem(commandLine) {
   ].join('\n');
 }
 
-/** Whether the user has typed the replacement character itself. Only Linux can tell. */
+/** Whether the raw command line is valid UTF-8, which means that the user really typed U+FFFD. This can be checked only on Linux. */
 function wasTyped() {
   try {
     const bytes = readFileSync('/proc/self/cmdline');

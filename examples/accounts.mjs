@@ -1,6 +1,6 @@
 /**
- * Accounts: an amount moves from one to another, with a line in the ledger, in one transaction. Nobody ever sees half of a transfer,
- * and the sum stays, whoever fails meanwhile.
+ * Bank accounts: one transaction moves an amount between two accounts and records the transfer in a ledger. No reader sees a partial
+ * transfer, and the total balance is preserved even if a client or node fails.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
  *   node accounts.mjs ada bob 5
@@ -11,7 +11,7 @@ const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,
 export const db = connect(nodes.split(','));
 const amountAtFirst = 100;
 
-// Keys that share a {tag} form a key group, the fastest way to update keys together.
+// Keys that share a {tag} form a key group. Transactions are fastest when all their keys are in one group.
 const keyOf = (name) => `{bank}${name}`;
 
 /** Resolves to the remaining balance. */

@@ -1,6 +1,6 @@
 /**
- * A function at the edge, where there is no TCP: each visitor may make 20 requests a minute, however many places it runs at. The module
- * runs on Cloudflare Workers, Deno and Bun.
+ * A rate limiter in an edge function, where raw TCP is unavailable. Each visitor may make 20 requests a minute, counted across all edge
+ * locations. The module runs on Cloudflare Workers, Deno and Bun.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
  *   deno serve --allow-net edge-function.mjs
@@ -21,7 +21,7 @@ export default {
       const headers = { 'Retry-After': String(Math.ceil(limit.retryAfterMs / 1_000)) };
       return new Response('too many requests\n', { status: 429, headers });
     } catch (error) {
-      // Better to let a request through than to turn everybody away while the store can't count.
+      // Fail open: while the store is unavailable, allow requests instead of rejecting every visitor.
       if (error instanceof StoreError) return new Response('hello\n');
       throw error;
     }

@@ -1,12 +1,12 @@
 /**
- * A page that shows stock as it changes. It uses the client library itself, and this server proxies the requests that the page is allowed
- * to make.
+ * A web page that shows live stock levels. The page runs the client library in the browser, and this server proxies the requests that the
+ * page is allowed to make.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
  *   node live-page.mjs                                   # http://127.0.0.1:3000
  *   npx mini-dynamo put stock/apples 5
  *
- * Where the cluster has users, TOKEN is the token of a user who may read only `stock/`.
+ * If authentication is enabled, set TOKEN to the token of a user who may read only `stock/`.
  */
 import { readFile } from 'node:fs/promises';
 import { createServer, request as ask } from 'node:http';
@@ -32,9 +32,9 @@ const page = `<!doctype html>
 </html>`;
 
 const [node] = (process.env.STORE ?? 'http://127.0.0.1:9001').split(',');
-/** The modules of the package run in browsers as they are. */
+/** The folder of the package's modules, which run unmodified in browsers. */
 const modules = new URL('../', import.meta.resolve('mini-dynamo'));
-/** A page can read and watch, and changes nothing. */
+/** Whether the page may make this request. It may read and watch keys, but not write them. */
 const isOpen = ({ method, url }) => method === 'GET' || (method === 'POST' && url === '/store/keys/watch');
 
 export const server = createServer(async (request, response) => {

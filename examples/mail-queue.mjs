@@ -1,6 +1,6 @@
 /**
- * A queue: any server adds mails to be sent, and the workers of all servers share them. None is left out, also when workers
- * and nodes die.
+ * A mail queue: any application server can enqueue mails, and the workers on all servers share the work of sending them. No mail is lost,
+ * even if workers or nodes crash.
  *
  *   npm install ioredis
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
@@ -13,12 +13,12 @@ const addresses = nodes
   .split(',')
   .map((node) => ({ host: new URL(node).hostname, port: Number(new URL(node).port) }));
 const [queue, group] = ['mails', 'senders'];
-/** A worker that is silent for so long has died. Sending must take less. */
+/** A mail that stays unacknowledged for this long is claimed by another worker. Sending must take less time than this. */
 const timeoutMs = Number(process.env.TIMEOUT_MS ?? 30_000);
 
 export const redis = new Cluster(addresses);
 
-/** Adds a mail. If the answer gets lost the client may send it again, so it may come twice. */
+/** Enqueues a mail. If the reply is lost, the client may retry, so the mail may be enqueued twice. */
 export async function addMail(mail) {
   return await redis.xadd(queue, '*', 'mail', JSON.stringify(mail));
 }
@@ -28,7 +28,7 @@ export async function addMail(mail) {
  * duplicates.
  */
 export async function work(name, send, signal) {
-  // A blocked connection can do nothing else.
+  // Blocking reads need their own connection, because a blocked connection cannot run other commands.
   const waiting = new Cluster(addresses);
   signal?.addEventListener('abort', () => waiting.disconnect());
   while (!signal?.aborted) {
@@ -48,7 +48,7 @@ export async function work(name, send, signal) {
       );
       for (const [id, [, mail]] of [...abandoned, ...(read?.[0]?.[1] ?? [])]) {
         await send(JSON.parse(mail), id);
-        // Both in one transaction.
+        // Acknowledge and delete the mail in one transaction.
         await redis.multi().xack(queue, group, id).xdel(queue, id).exec();
       }
     } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * A job under a lock: every server starts it at the same time, and one of them does it.
+ * A job under a lock: every server starts it at the same time, and only one of them does the work.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
  *   node monthly-report.mjs 2027-01 & node monthly-report.mjs 2027-01
@@ -29,9 +29,9 @@ async function writeReport(month, { fence, signal }) {
     if (error) throw error;
     visits += result?.value ?? 0;
   }
-  // Another server has the lock now.
+  // Throws if the lock was lost, since another server may hold it now.
   signal.throwIfAborted();
-  // If this server stalled just here, the report of a later lock holder is kept.
+  // This server may stall here and lose the lock. The fencing token stops it from overwriting a later lock holder's report.
   await db.update(`report/${month}`, (there) => (there?.fence > fence ? there : { visits, fence }));
   return true;
 }

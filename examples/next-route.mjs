@@ -1,5 +1,5 @@
 /**
- * A route of Next.js that takes orders. Copy it to `app/api/orders/route.js`.
+ * A Next.js route that accepts orders. Copy it to `app/api/orders/route.js`.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
  *   npx next dev
@@ -10,7 +10,7 @@ import { connect } from 'mini-dynamo';
 const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,http://127.0.0.1:9003';
 const db = connect(nodes.split(','));
 
-/** The page generates the id, and resends the same id if it gets no reply, so the order is placed once. */
+/** Places an order. The page generates the order id and reuses it when it retries, so the order is placed only once. */
 export async function POST(request) {
   const { id, item } = await request.json();
   const stock = `stock/${item}`;
@@ -23,7 +23,7 @@ export async function POST(request) {
   return order === undefined ? Response.json({ problem: 'sold out' }, { status: 409 }) : Response.json(order);
 }
 
-/** Returns the stock, such as `/api/orders?item=apples`. */
+/** Returns an item's stock level. Example request: `/api/orders?item=apples`. */
 export async function GET(request) {
   const found = await db.get(`stock/${new URL(request.url).searchParams.get('item')}`);
   return Response.json({ left: found?.value ?? 0 });

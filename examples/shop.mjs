@@ -1,5 +1,5 @@
 /**
- * A shop: sessions, carts and stock. Run as many of it as you like, on several machines.
+ * A shop: sessions, carts and stock. You can run any number of instances, on any number of machines.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
  *   node shop.mjs
@@ -18,7 +18,7 @@ const dayMs = 24 * 60 * 60 * 1000;
 const isConflict = (error) => error instanceof StoreError && error.outcome === 'conflict';
 
 const items = ['apples', 'pears'];
-// The first start fills the shelves; later ones find the stock as it is.
+// Create the initial stock on the first start. Later starts leave the stock unchanged.
 for (const item of items) {
   await db.put(`stock/${item}`, 10, { ifAbsent: true }).catch((error) => {
     if (!isConflict(error)) throw error;
@@ -45,8 +45,8 @@ const routes = {
     return (await db.update(`cart/${session}`, set, { ttlMs: 7 * dayMs })).value;
   },
 
-  // Cart, stock and order change in one transaction, so nothing is lost when this process dies. A customer who gets no answer sends the
-  // same id again, and buys once.
+  // Cart, stock and order change in one transaction, so nothing is lost if this process crashes. A customer who gets no reply retries with
+  // the same id, and the order is placed only once.
   'POST /order': async (query, _response, session) => {
     const [order, cart] = [`order/${session}/${query.get('id') ?? randomUUID()}`, `cart/${session}`];
     const stock = items.map((item) => `stock/${item}`);
@@ -59,7 +59,7 @@ const routes = {
       shop.delete(cart);
       return { ordered: wanted };
     };
-    // The order is stored under its id, and is the reply to any repeat.
+    // The result is stored under the order id, and a retry with that id gets the stored result.
     return await db.once(order, [cart, ...stock], buy, { ttlMs: Infinity });
   },
 };

@@ -1,5 +1,5 @@
 /**
- * A web application that is its own store: three instances of it keep the data, and there is no server to run.
+ * A web application with an embedded store. Its three instances hold the data, so there is no separate database server to run.
  *
  *   PORT=8001 node store-inside.mjs      and in two more terminals 8002 and 8003
  *   curl -X POST localhost:8001/visits/home
@@ -13,7 +13,7 @@ import { createServer } from 'node:http';
 import { startNode } from 'mini-dynamo/node';
 
 const port = Number(process.env.PORT ?? 8001);
-/** The nodes of the three instances. On three machines this would be ['app-1:9001', 'app-2:9001', 'app-3:9001']. */
+/** The addresses of the three embedded nodes. On three machines this would be ['app-1:9001', 'app-2:9001', 'app-3:9001']. */
 const stores = (process.env.STORE ?? 'localhost:9001,localhost:9002,localhost:9003').split(',');
 
 const node = await startNode({
@@ -39,7 +39,7 @@ server.listen(port, () => console.log(`http://localhost:${port} is up`));
  * @param {import('node:http').ServerResponse} response
  */
 async function answer(method, url, response) {
-  // Load balancers and deployments ask this: do reads and writes succeed here?
+  // The readiness probe for load balancers and deployments. It reports whether this node can serve reads and writes.
   if (url === '/ready') {
     const ready = await fetch(`${node.url}/ready`);
     response.statusCode = ready.status;

@@ -1,6 +1,6 @@
 /**
- * Compiles `dist/` when npm prepares this folder: for an install from a git URL, which does not run `prepack`, and for
- * a project that links the folder. The program of a checkout runs from its sources, but its exports are in `dist/`.
+ * npm's `prepare` script, which compiles `dist/`. It is needed for installs from a git URL, which do not run `prepack`, and for projects
+ * that link this folder. In a checkout, the CLI runs from the sources, but the package's exports point to `dist/`.
  *
  * Types are not checked, because a user who installs the package cannot fix them.
  */
@@ -11,8 +11,8 @@ import path from 'node:path';
 
 const root = path.join(import.meta.dirname, '..');
 
-// npm runs `prepare` several times: after the install in a clone, and before it packs.
-// `dist` may hold a site alone.
+// Build only if the sources have changed, because npm runs `prepare` both after installing in a clone and before packing. Check `dist/cli`
+// rather than `dist`, which may contain only the output of `build:site`.
 if (
   process.env['npm_command'] !== 'exec' &&
   changedMs('dist/cli') < Math.max(changedMs('src'), changedMs('console'))
@@ -26,7 +26,7 @@ if (
 }
 
 /**
- * When the newest file of a folder was written; 0 if there is none.
+ * The latest modification time of any file in a folder; 0 if the folder is empty or missing.
  * @param {string} folder
  */
 function changedMs(folder) {

@@ -1,4 +1,4 @@
-/** `npm run build:site`: writes the playground to `dist/site`, or to the folder that is named, for any web server. */
+/** `npm run build:site`: writes the playground as a static site to the given folder, by default `dist/site`. */
 
 import path from 'node:path';
 import { writePage } from './pages-bundle.mjs';

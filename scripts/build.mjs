@@ -1,6 +1,6 @@
 /**
- * `npm run build`: compiles the package to `dist`. That folder is always complete: it is built beside the old one, and then replaces it.
- * Further arguments go to the compiler.
+ * `npm run build`: compiles the package to `dist`. It builds in a temporary folder and then renames it, so `dist` is never half-built.
+ * Extra arguments are passed to the compiler.
  */
 
 import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Bundles the program for tests, with the thread of `simulate`. They start it hundreds of times, and loading five hundred modules takes
- * more than half of the startup time.
+ * Bundles the CLI and the worker thread of `simulate` for the tests. The tests start the CLI hundreds of times, and loading five hundred
+ * separate modules takes more than half of its startup time.
  */
 
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -15,8 +15,8 @@ const root = path.join(import.meta.dirname, '..');
 const option = `--import=${new URL('load-bundle.mjs', import.meta.url).href}`;
 
 /**
- * Writes the bundle, unless this process runs it already. Returns the options of Node with which a process runs it in
- * place of the sources.
+ * Writes the bundle, unless `NODE_OPTIONS` already loads it. Returns the `NODE_OPTIONS` value that makes a process run the bundle instead
+ * of the sources.
  */
 export async function bundleProgram() {
   const given = process.env['NODE_OPTIONS'] ?? '';
@@ -47,7 +47,7 @@ function publish({ path: file, contents }) {
 }
 
 /**
- * Bundles modules of this program, or of another release. Resolves to the files if they are not to be written.
+ * Bundles modules of this checkout or of another release. With `write: false`, resolves to the output files instead of writing them.
  * @param {import('esbuild').BuildOptions} files
  */
 export async function bundle(files) {
@@ -60,21 +60,21 @@ export async function bundle(files) {
     platform: 'node',
     format: 'esm',
     target: 'es2024',
-    // Loaded only on demand, and the first need not be installed.
+    // Both are loaded only on demand, and OpenTelemetry may not be installed.
     external: ['@opentelemetry/*', 'wasmoon-lua5.1'],
-    // CommonJS packages load Node's built-in modules through this function.
+    // Bundled CommonJS packages need `require` to load Node's built-in modules.
     banner: {
       js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",
     },
     plugins: [rewriting(withItsPlace)],
   });
-  // Otherwise esbuild keeps a process for the next build.
+  // Stop esbuild's child process, which would otherwise stay alive for later builds.
   await stop();
   return outputFiles;
 }
 
 /**
- * Changes the text of each module before it is bundled.
+ * An esbuild plugin that applies `rewrite` to the source of each module before bundling.
  * @param {(text: string, file: string) => string} rewrite
  * @returns {import('esbuild').Plugin}
  */
@@ -89,7 +89,7 @@ export function rewriting(rewrite) {
 }
 
 /**
- * A module finds other files relative to its own path, which differs from the bundle's.
+ * Replaces `import.meta` paths with those of the source file, so that the bundled module can still find files by relative path.
  * @param {string} text
  * @param {string} file
  */

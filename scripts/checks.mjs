@@ -2,9 +2,9 @@
  * `make test`: runs every check and test of the repository, each once, and prints one summary. `--quick` runs the fixed subset
  * of `make test-quick`.
  *
- * Each check is an npm script and can be run alone. All of them run even if one fails, because a missing
- * blank must not hide a broken test. A test stage without tests counts as failed. So does, in continuous integration, a skip that
- * the platform does not force (`test/support/skips.ts`). Arguments select stages: `npm test -- fmtcheck lint`.
+ * Each check is an npm script and can be run alone. All of them run even if one fails, so that a formatting error cannot hide a broken
+ * test. A test stage fails if it runs no tests. In CI, a skipped test also counts as a failure, unless the platform cannot support that
+ * test (`test/support/skips.ts`). Arguments select stages: `npm test -- fmtcheck lint`.
  */
 
 import { spawn } from 'node:child_process';
@@ -17,7 +17,7 @@ const { values, positionals: wanted } = parseArgs({
   options: { quick: { type: 'boolean', default: false } },
   allowPositionals: true,
 });
-/** One row after the other; the stages of a row run at the same time. */
+/** The stages to run. Rows run in sequence, and the stages within a row run concurrently. */
 const rows = values.quick
   ? [['fmtcheck', 'typecheck', 'test:store']]
   : [
@@ -25,9 +25,9 @@ const rows = values.quick
       ['test:unit', 'test:sim', 'test:e2e'],
     ];
 const stages = rows.flat();
-/** They get only the CPU time that the end-to-end tests leave, whose nodes have real timeouts. */
+/** Stages that run at low CPU priority, so that they do not starve the end-to-end tests, whose nodes use real timeouts. */
 const background = ['test:unit', 'test:sim'];
-/** The output of these stages is shown as it comes, and that of the others at their end, so that lines do not mix. */
+/** Stages whose output is streamed live. The output of other stages is buffered until they finish, so that lines do not interleave. */
 const foreground = ['test:e2e', 'test:store'];
 
 if (!isSupported(process.versions.node)) {
@@ -44,7 +44,7 @@ if (unknown.length > 0) {
 const chosen = wanted.length > 0 ? wanted : stages;
 /** @type {Awaited<ReturnType<typeof run>>[]} */
 const results = [];
-// Stages that run at the same time must not write the bundle both.
+// Build the bundle once up front, so that concurrent stages do not race to write it.
 if (chosen.some((stage) => stage.startsWith('test:'))) {
   const { bundleProgram } = await import('./bundle-program.mjs');
   process.env['NODE_OPTIONS'] = await bundleProgram();
@@ -53,7 +53,7 @@ for (const row of rows) {
   results.push(...(await Promise.all(row.filter((stage) => chosen.includes(stage)).map(run))));
 }
 
-// The log of a CI run is often cut to its last lines, so failures are repeated there.
+// CI logs are often truncated to their last lines, so repeat the failures at the end.
 for (const failure of results.flatMap(({ failures }) => failures)) console.log(`\n${failure}`);
 console.log('');
 for (const { stage, ok, seconds } of results) {
@@ -67,7 +67,7 @@ console.log(`${sum('passed')} passed, ${sum('failed')} failed` + (skipped > 0 ? 
 process.exitCode = results.every(({ ok }) => ok) ? 0 : 1;
 
 /**
- * Runs one stage, shows its output and counts its tests. A check that is no test run counts as one test.
+ * Runs one stage, shows its output and counts its tests. A stage that is not a test suite, such as lint, counts as one test.
  * @param {string} stage
  */
 async function run(stage) {

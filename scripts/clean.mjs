@@ -1,4 +1,4 @@
-/** Removes build results and leftovers of tests. The data of a local cluster stays. */
+/** Removes build output and temporary test files. Does not remove the data of a local cluster. */
 
 import { rmSync } from 'node:fs';
 

@@ -2,9 +2,9 @@
  * Compiles the package's `dist` folder. Modules are bundled: loading them one by one would take half of the startup time, and users
  * need not install `zod` and the other bundled packages.
  *
- *   cli, client, ...   ES modules, in the folders of their sources, and what they share in `shared`
- *   require            the exports as CommonJS, for Jest and others that can't load ES modules
- *   types              declarations for both, as CommonJS, which either kind of program may import
+ *   cli, client, ...   ES modules, laid out like their sources; common chunks are in `shared`
+ *   require            the exports as CommonJS, for Jest and other tools that can't load ES modules
+ *   types              type declarations, marked as CommonJS so that both module formats can import them
  *   lua, static        the Lua VM, the console and the playground
  */
 
@@ -38,7 +38,7 @@ const common = {
 };
 
 /**
- * Writes all of it to a folder, which is called `dist`.
+ * Compiles the whole package into `folder`, which must be named `dist`.
  * @param {string} folder
  * @param {readonly string[]} compilerOptions such as `--noCheck`
  */
@@ -58,7 +58,7 @@ export async function compile(folder, compilerOptions) {
   const required = path.join(folder, 'require');
   for (const name of exported) await bundleForRequire(name, required);
   writeFileSync(path.join(required, 'package.json'), commonJs);
-  // Otherwise esbuild keeps a process for the next build.
+  // Stop esbuild's child process, which would otherwise stay alive for later builds.
   await stop();
   for (const page of /** @type {const} */ (['console', 'playground']))
     await writePage(page, path.join(folder, 'static', page));
@@ -69,7 +69,7 @@ export async function compile(folder, compilerOptions) {
   cpSync(path.join(root, 'node_modules', luaFile), path.join(folder, 'lua', path.basename(luaFile)));
   writeFileSync(path.join(folder, 'licenses.txt'), licensesOf('zod', 'wasmoon-lua5.1', 'preact'));
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
-  // esbuild leaves an empty file for a module of which nothing is used.
+  // Some files are legitimately empty: esbuild emits an empty file for a module that is entirely unused.
   const meant = Object.keys(metafile.outputs).filter((file) => metafile.outputs[file]?.bytes === 0);
   const mayBeEmpty = new Set(meant.map((file) => path.resolve(file)));
   const empty = names.filter(
@@ -79,7 +79,7 @@ export async function compile(folder, compilerOptions) {
 }
 
 /**
- * Loads the client from its own bundle, so that all exports throw the same `StoreError`.
+ * Makes every bundle import the client instead of inlining it, so that all exports throw the same `StoreError` class.
  * @type {import('esbuild').Plugin}
  */
 const oneClient = {
@@ -107,7 +107,7 @@ async function bundleForRequire(name, folder) {
 }
 
 /**
- * Writes the declarations that the exports lead to.
+ * Writes the type declarations that are reachable from the package's exports.
  * @param {string} folder
  * @param {readonly string[]} compilerOptions
  */
@@ -116,7 +116,7 @@ function writeTypes(folder, compilerOptions) {
   const words = [compiler, '--project', path.join(root, 'tsconfig.build.json'), '--outDir', folder];
   execFileSync(process.execPath, [...words, ...compilerOptions], { stdio: 'inherit' });
   const needed = new Set(exported.map((name) => path.join(folder, `${name}.d.ts`)));
-  // Iterating a `Set` also visits the elements that are added meanwhile.
+  // Iterating a `Set` also visits elements added during the iteration, so this follows imports transitively.
   for (const file of needed) {
     for (const [, name = ''] of readFileSync(file, 'utf8').matchAll(/(?:from |import\()'(\..*?)\.[jt]s'/g)) {
       needed.add(path.join(path.dirname(file), `${name}.d.ts`));
@@ -130,7 +130,7 @@ function writeTypes(folder, compilerOptions) {
 }
 
 /**
- * A module finds other files as if it were an unbundled file in the package.
+ * Rewrites a module's `import.meta` paths to those that it would have as an unbundled file in the package.
  * @param {string} text
  * @param {string} file
  */
@@ -146,7 +146,7 @@ function withPlaceInPackage(text, file) {
   return `import { fileInPackage, urlInPackage } from ${tools};\n${rewritten}`;
 }
 
-/** @param {string[]} names of packages whose code is in the bundles */
+/** @param {string[]} names the packages whose code is in the bundles */
 function licensesOf(...names) {
   const texts = names.map((name) => readFileSync(path.join(root, 'node_modules', name, 'LICENSE'), 'utf8'));
   return names.map((name, index) => `${name}\n\n${texts[index]}`).join('\n');

@@ -1,12 +1,11 @@
 /**
- * Installs programs for `make test` and `make bench`: the end-to-end tests break networks, disks and clocks
- * with them, use unmodified Redis clients and a real browser, and the benchmark suite compares the store with
- * other servers.
+ * Installs the external programs that `make test` and `make bench` need. The end-to-end tests use unmodified Redis clients, a real browser,
+ * and tools that inject network, disk and clock faults. The benchmark suite uses other servers for comparison.
  *
- * If the user is root, missing ones are installed as Debian packages with apt-get, or from conda-forge with micromamba.
- * Otherwise the tests that need them are skipped, each with its reason, or fail in continuous integration.
+ * If the user is root, missing programs are installed as Debian packages with apt-get, or from conda-forge with micromamba. Otherwise the
+ * tests that need them are skipped, each with its reason, or fail in continuous integration.
  *
- * `--nightly` adds those that only the nightly workflow needs.
+ * `--nightly` adds the programs that only the nightly workflow needs.
  */
 
 import { spawnSync } from 'node:child_process';
@@ -16,8 +15,8 @@ import path from 'node:path';
 import { browsers, findProgram } from './test-environment.mjs';
 
 /**
- * Each package, with a check that its programs exist. Of a package with `only`, these programs are copied and
- * nothing is installed.
+ * The Debian packages, each with a check that its programs exist. If `only` is set, the listed programs are extracted from the package, and
+ * the package itself is not installed.
  *
  * @type {readonly { name: string, isInstalled: () => boolean, only?: readonly string[] }[]}
  */
@@ -31,7 +30,7 @@ const packages = [
   { name: 'ruby-sidekiq', isInstalled: () => isProgram('sidekiq') },
   { name: 'python3-redis', isInstalled: () => existsSync('/usr/lib/python3/dist-packages/redis') },
   { name: 'haproxy', isInstalled: () => isProgram('haproxy') },
-  // The package would start a server on port 80.
+  // Installing the package would start a server on port 80.
   { name: 'nginx', isInstalled: () => isProgram('nginx'), only: ['nginx'] },
   { name: 'etcd-server', isInstalled: () => isProgram('etcd') },
   { name: 'nats-server', isInstalled: () => isProgram('nats-server') },
@@ -45,11 +44,11 @@ const packages = [
   {
     name: 'prometheus',
     isInstalled: () => isProgram('prometheus') && isProgram('promtool'),
-    // The package would start a server and bring ten others for its web pages.
+    // Installing the package would start a server and pull in ten more packages for its web UI.
     only: ['prometheus', 'promtool'],
   },
 ];
-/** Programs that Debian lacks, by the conda-forge package that has each. They need no libraries of conda. */
+/** Maps each program that Debian lacks to its conda-forge package. These programs need no conda libraries. */
 const condaPrograms = {
   helm: 'kubernetes-helm',
   actionlint: 'actionlint',
@@ -102,7 +101,7 @@ function install() {
 }
 
 /**
- * Copies programs out of a package. Returns undefined on success, otherwise the reason of the failure.
+ * Copies programs out of a package. Returns undefined on success, otherwise an error message.
  * @param {string} name
  * @param {readonly string[]} programs
  */
@@ -123,8 +122,8 @@ function copyPrograms(name, programs) {
 }
 
 /**
- * Runs apt-get, and again with new package lists if it fails, as it does on a machine without any. Returns
- * undefined on success, otherwise the reason of the failure.
+ * Runs apt-get. If it fails, as it does on a machine with no package lists, updates the lists and retries. Returns undefined on success,
+ * otherwise an error message.
  * @param {readonly string[]} words
  * @param {string} [folder]
  */
@@ -136,7 +135,7 @@ function aptGet(words, folder) {
 }
 
 /**
- * Returns undefined on success, otherwise the reason of the failure.
+ * Runs a program. Returns undefined on success, otherwise an error message.
  * @param {string} program
  * @param {readonly string[]} words
  * @param {string} [folder]

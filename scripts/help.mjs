@@ -1,6 +1,6 @@
 /**
- * Lists the make targets, with their descriptions from the `##` comments of the Makefile and the npm scripts
- * of the same name. New users run this first, so it works on any Node and without installed packages.
+ * Lists the make targets, each with the equivalent npm script and its description from the Makefile's `##` comments. New users run this
+ * first, so it must work on any Node version and without installed packages.
  */
 
 import { readFileSync } from 'node:fs';

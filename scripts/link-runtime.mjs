@@ -1,8 +1,8 @@
 /**
- * Links the pinned runtime as `node_modules/.bin/node`, which `npm run` finds before the machine's own.
+ * Symlinks the pinned Node runtime as `node_modules/.bin/node`, so that `npm run` uses it instead of the system's Node.
  *
- * npm 11 creates the link itself. npm 10 and older, which come with Node 20 and 22, remove it again: they
- * delete the runtime packages of other platforms with all their links, which are called `node` too.
+ * npm 11 creates this link itself. npm 10 and older, which come with Node 20 and 22, create it and then remove it. They delete the runtime
+ * packages for other platforms together with those packages' links, which are also named `node`.
  */
 
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -17,10 +17,10 @@ if (executable !== undefined) {
   mkdirSync(folder, { recursive: true });
   const target = path.relative(folder, executable);
   if (process.platform === 'win32') {
-    // Only administrators may create links on Windows, so npm writes a script like this one there.
+    // Only administrators may create symlinks on Windows, so write a wrapper script instead, as npm does.
     writeFileSync(path.join(folder, 'node.cmd'), `@"%~dp0\\${target}" %*\r\n`);
   } else if (!existsSync(path.join(folder, 'node'))) {
-    // `existsSync` is false for a broken link too, which must go first.
+    // `existsSync` also returns false for a dangling symlink, which must be removed first.
     rmSync(path.join(folder, 'node'), { force: true });
     symlinkSync(target, path.join(folder, 'node'));
   }

@@ -1,11 +1,11 @@
 /**
- * `node --import` of this module loads the bundle of `bundle-program.mjs` in place of `src/cli/main.ts`, and in a thread
- * in place of its source.
+ * When loaded with `node --import`, this module redirects the CLI's entry points to the bundles written by `bundle-program.mjs`. This
+ * applies to both the main process (`src/cli/main.ts`) and worker threads.
  */
 
 import nodeModule from 'node:module';
 
-/** The entry points of processes and threads, below `src/cli`. */
+/** The entry points of processes and threads, relative to `src/cli`. */
 export const entries = ['main', 'simulate/seed-worker'];
 
 const bundles = new Map(
@@ -15,7 +15,7 @@ const bundles = new Map(
   ]),
 );
 
-// An older Node, which some tests start too, runs no sources anyway.
+// Some tests start an older Node that lacks `registerHooks`. Such a Node cannot run the sources anyway, so it needs no redirect.
 const hooks = nodeModule.registerHooks?.({
   resolve: (name, context, next) => {
     const found = next(name, context);

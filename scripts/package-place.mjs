@@ -1,13 +1,13 @@
 /**
- * Paths in an installed package. `compile.mjs` inserts calls of these functions where a module asks for its own path, since its bundle is
- * in another folder.
+ * Resolves paths in an installed package. `compile.mjs` replaces each module's `import.meta` paths with calls to these functions, because
+ * bundling moves the module's code to another folder.
  */
 
 import { fileURLToPath } from 'node:url';
 
-/** @param {string} name a path below `dist` */
+/** @param {string} name a path relative to `dist` */
 export function urlInPackage(name) {
-  // Written in this form because the CommonJS bundles substitute another expression.
+  // This must be spelled `import.meta.url`, because the CommonJS build replaces exactly that expression.
   const url = import.meta.url;
   return url.slice(0, url.lastIndexOf('/dist/') + '/dist/'.length) + name;
 }

@@ -1,8 +1,9 @@
 /**
- * `npm run package`: makes the tarball that people install, in this folder or the one that is named.
+ * `npm run package`: builds the installable tarball in the given folder, by default the current one. Arguments after the folder are passed
+ * to the compiler.
  *
- * Its `package.json` has nothing that only a checkout needs, such as scripts, about which npm would warn, and names the
- * repository if the git remote is a public address. Arguments after the folder go to the compiler.
+ * The tarball's `package.json` omits fields that only a checkout needs, such as scripts, which npm would warn about. It links to the
+ * repository if the git remote is a public address.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -18,11 +19,11 @@ const [place = '.', ...compilerOptions] = process.argv.slice(2);
 const page = repositoryPage();
 const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-package-'));
 try {
-  // Not in `dist`, which another process may be writing too.
+  // Build in a temporary folder, because another process may be writing to the checkout's `dist`.
   await compile(path.join(folder, 'dist'), compilerOptions);
   for (const name of ['LICENSE', 'README.md', ...manifest.files]) {
     if (name === 'dist') continue;
-    // Files that npm leaves out must be gone before the links are checked.
+    // Remove the files that npm excludes now, so that `mendLinks` treats them as missing.
     if (name.startsWith('!')) rmSync(path.join(folder, name.slice(1)), { recursive: true, force: true });
     else cpSync(path.join(root, name), path.join(folder, name), { recursive: true });
   }
@@ -38,7 +39,7 @@ try {
   rmSync(folder, { recursive: true, force: true });
 }
 
-/** The fields that lead people to the repository; none for a remote that others can't open. */
+/** The `package.json` fields that link to the repository; empty if the git remote is not a public address. */
 function home() {
   if (page === undefined) return {};
   return {
@@ -49,8 +50,9 @@ function home() {
 }
 
 /**
- * Links to files that only a checkout has lead to the repository, or become plain text.
- * @param {string} name of a page
+ * Rewrites links to files that are not in the package. They point to the public repository if there is one, and otherwise become plain
+ * text.
+ * @param {string} name the path of a Markdown file in the package
  */
 function mendLinks(name) {
   const file = path.join(folder, name);

@@ -1,6 +1,6 @@
 /**
- * Bundles the pages that nodes serve: the console, and the playground with the simulator for a Web Worker. A node in a checkout
- * does it at the first request (src/frontends/http/console/page-files.ts).
+ * Bundles the web pages that nodes serve: the console, and the playground, which runs the simulator in a Web Worker. A node that runs from
+ * a checkout bundles a page when it is first requested (src/frontends/http/console/page-files.ts).
  */
 
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
@@ -24,7 +24,7 @@ export async function writePage(page, folder) {
 }
 
 /**
- * The files of a page by their names.
+ * Bundles a page, and returns a map from file names to contents.
  * @param {'console' | 'playground'} page
  * @returns {Promise<Map<string, Uint8Array>>}
  */
@@ -48,12 +48,12 @@ async function bundlePlayground() {
     { in: path.join(playground, 'playground.css'), out: 'playground' },
     { in: path.join(root, 'src/playground/worker.ts'), out: 'worker' },
   ]);
-  // The README is included, since a checkout may have no public page to link to.
+  // Link to the README in the public repository if there is one, and otherwise to the copy included below.
   const home = repositoryPage();
   const html = await readFile(path.join(playground, 'index.html'), 'utf8');
   const linked = home === undefined ? html : html.replace('href="README.txt"', () => `href="${home}#readme"`);
   files.set('index.html', Buffer.from(linked));
-  // The byte-order mark at its start tells browsers that it is UTF-8, whatever the server says.
+  // The byte-order mark makes browsers decode the file as UTF-8, regardless of the server's Content-Type.
   files.set('README.txt', Buffer.from(`\uFEFF${await readFile(path.join(root, 'README.md'), 'utf8')}`));
   return files;
 }
@@ -77,7 +77,7 @@ async function bundled(entryPoints) {
     jsx: 'automatic',
     jsxImportSource: 'preact',
   });
-  // Otherwise esbuild keeps a process for the next build.
+  // Stop esbuild's child process, which would otherwise stay alive for later builds.
   await stop();
   return new Map(outputFiles.map((file) => [path.basename(file.path), file.contents]));
 }

@@ -1,7 +1,7 @@
 /**
- * `npm run release -- 0.2.0`: makes a release of the current commit, in one step. The changes under "Unreleased" become
- * the section of the version, `package.json` gets its number, both are committed and tagged, and the tarball lies in
- * this folder. Nothing is sent anywhere: push the tag and publish the tarball when you have looked at them.
+ * `npm run release -- 0.2.0`: releases the current commit. It moves the changelog's "Unreleased" entries into a section for the version,
+ * sets the version in `package.json`, commits and tags both changes, and builds the tarball in the current folder. Nothing is uploaded:
+ * review the tag and the tarball, then push and publish them yourself.
  */
 
 import { execFileSync } from 'node:child_process';

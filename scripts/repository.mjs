@@ -1,9 +1,9 @@
-/** Where people find the repository, from the git remote of this checkout. */
+/** Derives the repository's public URL from the git remote of this checkout. */
 
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 
-/** Its page; undefined without git, and for a remote that others can't open. */
+/** The URL of the repository's web page; undefined if git is missing or the remote is not a public address. */
 export function repositoryPage() {
   const { stdout } = spawnSync('git', ['config', '--get', 'remote.origin.url'], {
     cwd: path.join(import.meta.dirname, '..'),

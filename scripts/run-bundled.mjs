@@ -1,6 +1,6 @@
 /**
- * `npm run up` and other scripts that start nodes: runs the program from a bundle. A node that loads hundreds of modules takes three
- * times as much CPU time to start, and 50 MB more.
+ * Runs the CLI from a bundle, for `npm run up` and other scripts that start nodes. Without the bundle, a node loads hundreds of modules,
+ * which takes three times as much CPU time at startup and 50 MB more memory.
  */
 
 import { bundleProgram } from './bundle-program.mjs';

@@ -1,13 +1,12 @@
 /**
- * Runs the test files that match the given globs, those of the first glob first. Each core has a process that
- * takes one file after the other, so that all cores finish together. Fails when a test fails, or a process exits before its tests have
- * finished.
+ * Runs the test files that match the given globs, in the order of the globs. One process per core, up to four, takes files from a shared
+ * queue, so that all finish at about the same time. The run fails if a test fails, or if a process exits before its tests have finished.
  *
- * The program is bundled first, since many tests start it.
+ * The CLI is bundled first, since many tests start it.
  *
- * Each file runs once, and its result is final. `--end-to-end` gives each file its own process.
+ * Failed files are not retried. `--end-to-end` gives each file its own process.
  *
- * With `COSTS=1` in the environment a table shows how many seconds of CPU time each file took.
+ * With `COSTS=1` in the environment, a table shows how many seconds of CPU time each file took.
  */
 
 import { fork } from 'node:child_process';
@@ -22,13 +21,13 @@ const { values, positionals } = parseArgs({
   options: { 'end-to-end': { type: 'boolean', default: false } },
   allowPositionals: true,
 });
-/** The first file of a process costs a second more, since it loads the modules that all tests need. */
+/** Maximum test files per process. Processes are reused because each spends a second loading the modules that all tests need. */
 const filesOfProcess = values['end-to-end'] ? 1 : 120;
 const processes = Math.min(availableParallelism(), 4);
 /** The files that no process has taken yet. */
 const left = [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))];
 if (left.length === 0) throw new Error('no test file matches');
-// Compiled TypeScript sources, for the next processes and runs.
+// Caches the compiled TypeScript sources across processes and runs.
 const compileCache = path.join(import.meta.dirname, '../node_modules/.cache/mini-dynamo');
 /** @type {NodeJS.ProcessEnv} */
 const environment = {
@@ -43,7 +42,7 @@ const costs = new Map();
 await Promise.all(Array.from({ length: processes }, runFiles));
 if (process.env['COSTS'] !== undefined) showCosts();
 
-/** Starts one process after the other until no file is left. */
+/** Starts test processes, one at a time, until no files are left. */
 async function runFiles() {
   while (left.length > 0) {
     const { taken, output, end } = await runProcess();

@@ -1,15 +1,15 @@
-/** Facts about the machine, for the tests and the scripts that run them. */
+/** Detects CI and installed programs, for the tests and the scripts that run them. */
 
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 
-/** The prefix of the reason of a skip that continuous integration accepts (`test/support/skips.ts`). */
+/** CI accepts a skipped test only if its skip reason starts with this prefix (`test/support/skips.ts`). */
 export const unsupportedMark = 'unsupported here:';
 
-/** The first browser takes half as much CPU time: the others also render windows, which nobody sees. */
+/** Browsers in order of preference. The headless shell uses half as much CPU time, because the others also render invisible windows. */
 export const browsers = ['chromium-headless-shell', 'google-chrome', 'chromium'];
 
-/** `.ci/run` and hosted CI services set the variable. */
+/** Whether the `CI` environment variable is set, as it is by `.ci/run` and by hosted CI services. */
 export function isInContinuousIntegration() {
   return !['', 'false'].includes(process.env['CI'] ?? '');
 }

@@ -1,7 +1,7 @@
 /**
- * Runs the test files that its parent hands out, one after the other, because a process for each would cost a
- * second more. Each file is a suite with its path as the name, so that its hooks stay its own and a failure
- * names the file. Each file also runs alone: `node --test FILE`.
+ * Runs the test files that the parent process assigns, one at a time. Sharing a process saves a second of startup per file. Each file is
+ * wrapped in a suite named after its path, so that its hooks apply only to its own tests and a failure names the file. A file can also be
+ * run alone: `node --test FILE`.
  */
 
 import hooks from 'node:async_hooks';
@@ -12,12 +12,12 @@ import { pathToFileURL } from 'node:url';
 
 import fc from 'fast-check';
 
-// Each run tries the same cases, so that a failure is one for everybody. `node --test FILE` draws new cases each time.
+// Fix the seed of property-based tests, so that failures are reproducible. `node --test FILE` uses a new seed each time.
 fc.configureGlobal({ seed: 1 });
 
-// node:test tracks every promise, to find the test that a call of `test()` or an error belongs to. That takes
-// a third of the time of a simulated test, so tracking stops once a file has declared its tests. node:test
-// creates the first hook, which is the one to switch off.
+// node:test uses an async hook to attribute each `test()` call and each error to its test. Tracking every promise takes a third of a
+// simulation test's time, so the hook is disabled once a file has declared its tests. To capture the hook, `createHook` is intercepted
+// while node:test loads.
 /** @type {hooks.AsyncHook | undefined} */
 let tracking;
 const { createHook } = hooks;
@@ -25,7 +25,7 @@ hooks.createHook = (callbacks) => (tracking ??= createHook(callbacks));
 const { after, suite, test } = await import('node:test');
 hooks.createHook = createHook;
 
-/** A file that takes this long hangs, however busy the machine is. */
+/** A test file that runs for this long is considered hung, however busy the machine is. */
 const fileMsMax = 900_000;
 /** The grace period for handles that a test has left open. */
 const openMsMax = 60_000;
@@ -34,7 +34,7 @@ const openMsMax = 60_000;
 let current;
 let secondsBefore = 0;
 
-// node:test reports such an error and fails the run, but without tracking it cannot name the test.
+// node:test reports uncaught exceptions and fails the run, but cannot name the test while its async hook is disabled. So log the file.
 process.on('uncaughtException', (error) => console.error(`✘ while ${current} ran:`, error));
 // A test that exits the process, even with code 0, would silently skip the files after it.
 process.on('exit', () => {
@@ -64,14 +64,14 @@ for (let file = await nextFile(); file !== undefined; file = await nextFile()) {
   current = undefined;
 }
 process.disconnect?.();
-// A handle that a test leaves open, such as a client that connects again and again, would keep this process forever.
+// A handle that a test leaves open, such as a client that keeps reconnecting, would keep this process alive forever.
 setTimeout(() => {
   console.error('✘ a test has left something open:', process.getActiveResourcesInfo().join(', '));
   process.exit(1);
 }, openMsMax).unref();
 
 /**
- * Asks the parent for the next file; undefined when there is none left. Tells it how much CPU time the last one took.
+ * Reports the previous file's CPU time to the parent, and requests the next file. Resolves to undefined when no files are left.
  * @returns {Promise<string | undefined>}
  */
 async function nextFile() {
@@ -88,7 +88,7 @@ function processorSeconds() {
   const { user, system } = process.cpuUsage();
   const own = (user + system) / 1e6;
   if (!existsSync('/proc/self/stat')) return own;
-  // The name of the program, in brackets, may hold blanks. Linux counts in hundredths of a second.
+  // Skip the program name, which is in parentheses and may contain spaces. The times are in hundredths of a second.
   const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)?.split(' ') ?? [];
   return own + (Number(fields[13]) + Number(fields[14])) / 100;
 }

@@ -1,4 +1,4 @@
-/** Starts the servers, checks their replies, and measures one section after the other. */
+/** Runs the benchmark suite: starts the servers, checks their replies, and measures each section in turn. */
 
 import { availableParallelism } from 'node:os';
 
@@ -27,7 +27,7 @@ export class Suite {
   readonly #say: (line: string) => void;
   readonly #contestants: RunningContestant[] = [];
   readonly #skipped: Results['skipped'] = [];
-  /** Stopped in any case, so that nothing outlives the suite. */
+  /** Tracks everything that the suite starts, so that `stop` leaves no process running, even after a failure. */
   readonly #started = new Started();
 
   constructor(options: Options, say: (line: string) => void) {
@@ -35,7 +35,7 @@ export class Suite {
     this.#say = say;
   }
 
-  /** Hands out the results of each section as soon as it is measured. */
+  /** Yields the results of each section as soon as it is measured. */
   async *measure(): AsyncGenerator<Results> {
     const { profile } = this.#options;
     const machine = describeMachine();

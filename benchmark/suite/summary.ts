@@ -1,6 +1,6 @@
 /**
- * The summary of a report: writes and reads a second at 64 connections, their cost, their latency under load, ratios to other servers, and
- * queue throughput. The report begins with it, and docs/reference/performance.md has it as tables.
+ * The summary of a benchmark report: write and read throughput at 64 connections, CPU cost, latency under load, ratios to other servers,
+ * and queue throughput. It appears at the top of the report, and as tables in docs/reference/performance.md.
  */
 
 import { numberText } from './html/number-text.ts';
@@ -9,20 +9,20 @@ import type { Point, Results, Run } from './results.ts';
 import { spreadOf, type Spread } from './spread.ts';
 
 export interface SummaryTable {
-  /** The first column has names. */
+  /** The column titles. The first column holds the row names. */
   readonly columns: readonly string[];
   readonly rows: readonly {
-    /** Undefined for a row about several servers. */
+    /** The server's id; undefined for a row that compares servers. */
     readonly server: string | undefined;
     readonly name: string;
     readonly cells: readonly (Spread | undefined)[];
   }[];
 }
 
-/** Connections of the summary, or the nearest that was measured. */
+/** The connection count that the summary reports. If it was not measured, the nearest measured count is used. */
 const connectionsWanted = 64;
 
-/** Results of each server, and ratios of this store to others; empty where the sections for it are missing. */
+/** Builds the summary tables: each server's results, and this store's ratios to other servers. Omits tables that have no measurements. */
 export function summaryOf(results: Results): readonly SummaryTable[] {
   const { concurrency, latency } = results.sections;
   if (concurrency === undefined) return [];
@@ -75,7 +75,7 @@ export function summaryOf(results: Results): readonly SummaryTable[] {
   ].filter((table) => table.rows.length > 0);
 }
 
-/** Counters beside plain writes, over many keys and over one. */
+/** Compares the throughput of SET over many keys with that of INCR, over many keys and on a single key. */
 function countersOf({ servers, sections }: Results): SummaryTable {
   const points = sections.counters?.points ?? [];
   const keys = Math.max(0, ...points.map(({ at }) => at));
@@ -111,7 +111,7 @@ function jobsOf({ servers, sections }: Results): SummaryTable {
   return { columns: ['BullMQ, a worker at each node', 'jobs a second', 'CPU ms a job'], rows };
 }
 
-/** The origin of the summary: date, machine, and other programs that ran there. */
+/** Describes the measurement conditions: date, machine, commit, and the CPU load from other programs. */
 export function originOf(results: Results): string {
   const { concurrency, latency, counters, queues } = results.sections;
   const sections = [concurrency, latency, counters, queues].filter((section) => section !== undefined);
@@ -138,13 +138,13 @@ function disturbanceOf(points: readonly Point[]): string {
   );
 }
 
-/** The origin and the tables in Markdown, each cell the median with the minimum and the maximum. */
+/** Renders the measurement conditions and the tables as Markdown. Each cell shows the median, minimum and maximum. */
 export function summaryMarkdown(results: Results): string {
   const tables = summaryOf(results).map(({ columns, rows }) => {
     const lines = rows.map(({ name, cells }) => `| ${[name, ...cells.map(cellText)].join(' | ')} |\n`);
     return `| ${columns.join(' | ')} |\n|${'---|'.repeat(columns.length)}\n${lines.join('')}`;
   });
-  // A line for each sentence, as a page has them.
+  // One sentence per line, as in the rest of the documentation.
   return [`${originOf(results).replaceAll('. ', '.\n')}\n`, ...tables].join('\n');
 }
 

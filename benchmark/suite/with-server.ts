@@ -1,10 +1,10 @@
-/** A server for the tests of the load generator. */
+/** An HTTP server for the load generator's tests. */
 
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
-/** Runs a test against a server with this handler, and then stops the server. */
+/** Starts a server that handles requests with `listener`, runs `body` against it, and then stops the server. */
 export async function withServer<Result>(
   listener: RequestListener,
   body: (url: string) => Promise<Result>,

@@ -1,6 +1,6 @@
-/** Ranks drawn by Zipf's law: the i-th is drawn in proportion to 1 / i^theta. */
+/** Samples ranks from a Zipf distribution: the probability of rank i is proportional to 1 / i^theta. */
 
-/** The skew of YCSB: of 100,000 keys the first gets 8 % of the requests, the first hundred 42 %. */
+/** YCSB's skew parameter. With 100,000 keys, the hottest key gets 8 % of the requests, and the hottest hundred get 42 %. */
 export const zipfTheta = 0.99;
 
 export class Zipf {

@@ -1,10 +1,10 @@
 /**
- * Gives the chart to a real `kube-apiserver`, with etcd, both on loopback only. The nightly workflow runs this.
+ * Validates the Helm chart against a real `kube-apiserver` and etcd, both listening only on loopback. The nightly workflow runs this.
  *
  *   node test/deploy/api-server-check.ts
  *
- * The server validates strictly, and holds the pods to the "restricted" security standard. There is no kubelet, so nothing
- * is started. The ServiceMonitor's definition here has no schema.
+ * The server uses strict field validation, and checks pods against the "restricted" Pod Security Standard. There is no kubelet, so no pods
+ * start. The ServiceMonitor's fields are not validated, because its CRD here has no schema.
  */
 
 import assert from 'node:assert/strict';
@@ -74,7 +74,7 @@ async function startServers(): Promise<void> {
       ' --endpoint-reconciler-type=none --tls-cert-file=cert --tls-private-key-file=key --token-auth-file=tokens' +
       ' --authorization-mode=RBAC --service-cluster-ip-range=10.96.0.0/24 --service-account-issuer=check' +
       ' --service-account-key-file=accounts --service-account-signing-key-file=accounts' +
-      // No controller makes the default account of a namespace.
+      // No controller is running to create each namespace's default service account.
       ' --disable-admission-plugins=ServiceAccount',
   ];
   for (const [program = '', ...words] of commands.map((command) => command.split(' '))) {
@@ -85,7 +85,7 @@ async function startServers(): Promise<void> {
   await eventually(() => send('GET', '/readyz'));
 }
 
-/** `kubernetes.yaml`, as `kubectl create` sends it; and a misspelt field, to see that the server is strict. */
+/** Submits `kubernetes.yaml` as `kubectl create` would. First submits a misspelt field, to confirm that validation is strict. */
 async function checkPlainManifests(): Promise<void> {
   const yaml = readFileSync(join(chartFolder, '../../kubernetes.yaml'), 'utf8');
   await createNamespace('plain');
@@ -93,7 +93,7 @@ async function checkPlainManifests(): Promise<void> {
   await createAll('plain', yaml);
 }
 
-/** Every optional part, and the life of a release. */
+/** Checks the chart with every optional feature enabled, then installs, upgrades and uninstalls a release. */
 async function checkRelease(): Promise<void> {
   const group = 'monitoring.coreos.com';
   const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
@@ -145,7 +145,7 @@ async function createAll(namespace: string, yaml: string): Promise<void> {
   }
 }
 
-/** Resolves to the answer. Rejects for a refusal, and for a warning. */
+/** Sends a request to the API server and resolves to the response body. Rejects on an error status or a warning. */
 async function send(method: string, path: string, body?: unknown): Promise<string> {
   const reply = await requestNode(
     { host, port, tls: { ca: join(folder, 'ca.crt') } },

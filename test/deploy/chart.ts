@@ -1,4 +1,4 @@
-/** The Helm chart, rendered by the real Helm, and the parts of its manifests that tests look at. */
+/** Renders the Helm chart with the real `helm`, and parses the parts of its manifests that tests inspect. */
 
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import * as z from 'zod';
 
 export const chartFolder = join(import.meta.dirname, '../../deploy/helm/mini-dynamo');
 
-/** Options of Helm that switch on every optional part. */
+/** Helm arguments that enable every optional feature of the chart. */
 export const everything = [
   'tls.secretName=certificates,users.secretName=logins,replicas=5,qualifiedAddresses=true,zoneSpread=DoNotSchedule',
   'serviceMonitor.enabled=true,serviceMonitor.labels.release=prometheus,storage.className=fast,backup.className=cheap',
@@ -58,7 +58,7 @@ const schemas = {
 type Manifest<Kind extends keyof typeof schemas> = z.infer<(typeof schemas)[Kind]>;
 const manifestSchema = z.looseObject({ apiVersion: z.string(), kind: z.string(), metadata: named.loose() });
 
-/** The output of `helm template`. Throws with Helm's message. */
+/** Returns the output of `helm template`. If Helm fails, throws an error with its message. */
 export function render(options: readonly string[] = [], release = 'mini-dynamo'): string {
   return execFileSync('helm', ['template', release, chartFolder, ...options], {
     encoding: 'utf8',

@@ -1,10 +1,11 @@
 /**
- * Builds what the Dockerfile describes, without docker: each stage becomes a folder, and COPY and
- * `RUN npm …` are carried out in it.
+ * Emulates a build of the Dockerfile without Docker. Each stage becomes a folder, in which the COPY and `RUN npm …` instructions are
+ * executed.
  *
- * Simplified: the install of everything is the one that the checkout has had, so its result is linked. Other
- * RUN commands change users and root folders, which is docker's business, and are left out. `.dockerignore` is
- * understood as a list of what is let in, the only form this repository uses.
+ * Simplifications:
+ * - Instead of installing all dependencies, it links the checkout's `node_modules`.
+ * - Other RUN commands are skipped, because they modify users and system folders, which requires a real container.
+ * - `.dockerignore` is parsed as an allowlist, the only form that this repository uses.
  */
 
 import assert from 'node:assert/strict';
@@ -15,14 +16,14 @@ import path from 'node:path';
 import { type Copy, DockerfileParser, type From, type Instruction } from 'dockerfile-ast';
 
 export interface ReplayedImage {
-  /** The folder of the last stage, for `/` in the image. */
+  /** The folder of the last stage, which stands for `/` in the image. */
   readonly root: string;
   readonly workingDirectory: string;
   readonly entrypoint: readonly string[];
   readonly command: readonly string[];
 }
 
-/** The command of `make install`, with the same lock file. */
+/** The command that installs all dependencies. `make install` runs the same command with the same lock file. */
 const installOfAll = 'npm ci --ignore-scripts';
 const build = 'npm run build';
 
@@ -32,12 +33,12 @@ interface Stage {
   workingDirectory: string;
 }
 
-/** The program of `HEALTHCHECK` with its arguments. */
+/** Returns the command and arguments of the `HEALTHCHECK` instruction. */
 export function healthCheckOf(dockerfile: string): string[] {
   return execForm(/^HEALTHCHECK (?:.*\n)*?.*CMD (\[.*\])$/m.exec(dockerfile)?.[1] ?? '', 'HEALTHCHECK');
 }
 
-/** Builds all stages of `<repository>/Dockerfile` below `folder`. */
+/** Builds all stages of `<repository>/Dockerfile` inside `folder`. */
 export function replayImage(repository: string, folder: string): ReplayedImage {
   const context = path.join(folder, 'context');
   for (const name of contextEntries(repository)) {
@@ -70,13 +71,13 @@ export function replayImage(repository: string, folder: string): ReplayedImage {
 
 /** A program that runs in the image's working directory. */
 export interface ImageProcess {
-  /** Waits until its output matches and resolves to the first group; rejects when it ends before. */
+  /** Waits until the output matches `pattern`, and resolves to the first capture group. Rejects if the process exits first. */
   saysWhere(pattern: RegExp): Promise<string>;
   /** Sends SIGTERM; resolves to the exit code. */
   stop(): Promise<number | null>;
 }
 
-/** Starts a program as the container's first process would be. */
+/** Starts a program in the image's working directory, as Docker would start the container's main process. */
 export function startInImage(image: ReplayedImage, argv: readonly string[]): ImageProcess {
   const [program = '', ...rest] = argv;
   const child = spawn(program, rest, {
@@ -152,7 +153,7 @@ function run(instruction: Instruction, stage: Stage, repository: string): void {
     return;
   }
   if (!command.startsWith('npm ')) return;
-  // `npm run lint` checks the types of the same sources.
+  // Build without type checking, since the same sources are type-checked separately.
   const result = spawnSync('sh', ['-c', command === build ? `${build} -- --noCheck` : command], {
     cwd,
     encoding: 'utf8',

@@ -1,4 +1,4 @@
-/** Asks for the examples of docs/internals/extending.md, where `extending.test.ts` has added them. */
+/** Tests the example command and route from docs/internals/extending.md. `extending.test.ts` adds them to the source and runs this file. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** The alert rules and the dashboard in `deploy/`, and the queries of both. */
+/** Parses the alert rules and the Grafana dashboard in `deploy/`, and extracts their queries. */
 
 import { readFileSync } from 'node:fs';
 import { parse } from 'yaml';
@@ -28,7 +28,7 @@ const dashboardSchema = z.object({
   panels: z.array(z.object({ targets: z.array(z.object({ expr: z.string() })) })),
 });
 
-/** Throws if the file is no YAML, or has a field that a rule of Prometheus does not have. */
+/** Returns the alert rules. Throws if the file is not valid YAML, or if a rule has an unknown field. */
 export function alertRules(): z.infer<typeof rulesSchema>['groups'][number]['rules'] {
   return rulesSchema.parse(parse(read('alerts.yml'))).groups.flatMap(({ rules }) => rules);
 }

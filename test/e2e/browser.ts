@@ -1,4 +1,4 @@
-/** A real browser for page tests: its startup, and accessibility checks by axe-core. */
+/** Starts a real browser for UI tests, and runs accessibility checks with axe-core. */
 
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -10,7 +10,9 @@ import { boundMs } from './wait-bound.ts';
 export const browserProgram = browsers.map(findProgram).find((path) => path !== undefined) ?? '';
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
-/** False if there is a browser; otherwise as `missing`. */
+/**
+ * The `skip` option for tests that need a browser: false if one is installed, otherwise the reason to skip. Throws in CI if there is none.
+ */
 export function withoutBrowser(): string | false {
   return browserProgram === '' && missing('chromium-headless-shell');
 }

@@ -1,9 +1,10 @@
 /**
- * Clients that continue while nodes join, leave and restart: counters, locks, a set that keeps siblings, plain keys, hashes and
- * transactions, over HTTP and the Redis protocol. Each client compares its acknowledged writes with its reads, immediately and at the end.
+ * Clients that keep running while nodes join, leave and restart. They use counters, locks, a set merged from siblings, plain keys, hashes
+ * and transactions, over HTTP and the Redis protocol. Each client checks its reads against its acknowledged writes, both immediately and at
+ * the end.
  *
- * A call that fails is made once more; a second failure stops the clients, and `goOn` and `end` reject with it. Only an
- * addition whose outcome is unknown is not repeated, since it might count twice.
+ * A failed call is retried once. A second failure stops all clients, and `goOn` and `end` reject with that error. An increment whose
+ * outcome is unknown is never retried, since it might be applied twice.
  */
 
 import assert from 'node:assert/strict';
@@ -12,12 +13,12 @@ import { Redis } from 'ioredis';
 
 import { connect, StoreError, unionOfSets } from '../../src/client/client.ts';
 
-/** Prefix of the keys that keep siblings, for the nodes file. */
+/** The prefix of keys that keep concurrent writes as siblings. The test must configure it in the nodes file. */
 export const siblingPrefix = 'cart/';
 
-/** Between two operations of a client: the nodes have to start, too. */
+/** The pause between a client's operations, which leaves CPU time for nodes that are starting. */
 const pauseMs = 200;
-/** Longer than any node takes to come back. */
+/** The lock TTL and wait timeout. It is longer than any node takes to restart. */
 const lockMs = 60_000;
 const keysOfWriter = 50;
 
@@ -28,7 +29,7 @@ interface Work {
 }
 
 interface Features {
-  /** Adds transactions inside the group `{bank}`, and over keys of no common group. */
+  /** Whether to also run transactions, both within the key group `{bank}` and across ungrouped keys. */
   readonly hasTransactions: boolean;
 }
 
@@ -39,9 +40,9 @@ export class BusyClients {
   readonly #working: Promise<unknown>;
   #steps = 0;
   #isOver = false;
-  /** The node that is asked next over the Redis protocol. */
+  /** The round-robin position that selects the node for the next Redis request. */
   #next = 0;
-  /** Why the last answer is missing. */
+  /** The error of the most recent Redis request whose outcome is unknown. */
   #lastUnknown = '';
 
   private constructor(ports: readonly number[], redis: readonly Redis[], { hasTransactions }: Features) {
@@ -67,7 +68,7 @@ export class BusyClients {
     this.#working.catch(() => undefined);
   }
 
-  /** Begins to work with the nodes at these ports. */
+  /** Connects to the nodes at these ports and starts the clients. */
   static async start(ports: readonly number[], features: Features): Promise<BusyClients> {
     const options = {
       lazyConnect: true,
@@ -81,7 +82,7 @@ export class BusyClients {
     return new BusyClients(ports, redis, features);
   }
 
-  /** Resolves once every client has completed further operations. */
+  /** Resolves once the clients have completed five more operations each, on average. */
   async goOn(): Promise<void> {
     const reached = this.#steps + 5 * this.#works.length;
     while (this.#steps < reached && !this.#isOver) await sleep(pauseMs);
@@ -183,7 +184,7 @@ export class BusyClients {
     };
   }
 
-  /** Locks as people do with a Redis server: with `SET`, and a script that releases the lock only for its holder. */
+  /** Uses the usual Redis locking pattern: `SET NX` to acquire, and a script that releases the lock only for its holder. */
   #lockingByRedis(isLocked: { redis: boolean }, name: string): Work {
     const key = 'lock/redis';
     const release = 'return redis.call("get", KEYS[1]) == ARGV[1] and redis.call("del", KEYS[1]) or 0';
@@ -202,7 +203,7 @@ export class BusyClients {
     };
   }
 
-  /** Puts things into a cart that others fill at the same time. */
+  /** Adds items to a cart that another client updates concurrently. */
   #merging(what: string): Work {
     const key = `${siblingPrefix}ada`;
     const put: string[] = [];
@@ -214,7 +215,7 @@ export class BusyClients {
     };
     return {
       step: async (round) => {
-        // A cart doesn't grow without end.
+        // Add an item only every fifth round, to keep the cart small.
         if (round % 5 === 0) await merge(`${what} ${round}`);
         if (round % 5 === 0) put.push(`${what} ${round}`);
       },
@@ -266,7 +267,10 @@ export class BusyClients {
     throw new Error(`no node does it: ${reasons.join('; ')}`);
   }
 
-  /** For idempotent requests. On a busy machine the next node may also exit before it replies. */
+  /**
+   * Retries an idempotent request until it gets a reply. One retry is not enough: on a busy machine, the next node may also exit before it
+   * replies.
+   */
   async #untilTold<Answer>(call: (redis: Redis) => Promise<Answer>): Promise<Answer> {
     const reasons: string[] = [];
     while (reasons.length < this.#redis.length) {

@@ -1,4 +1,4 @@
-/** A server of socket.io with one client. Servers find each other through the Redis clients that they are given. */
+/** A socket.io server with one connected client. Several such servers exchange events through socket.io's Redis adapter. */
 
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -14,7 +14,7 @@ export interface ChatServer {
   readonly heard: readonly string[];
 }
 
-/** `redis` opens a client; a server needs two. Both are closed by `onEnd`, with the rest. */
+/** Starts a chat server. `redis` is called twice, to open a publisher and a subscriber. All cleanup is registered with `onEnd`. */
 export async function openChat(
   redis: () => Redis | Cluster,
   onEnd: (close: () => unknown) => void,

@@ -1,6 +1,6 @@
 /**
- * Takes the screenshots of docs/guides/console.md and the README: `node test/e2e/console-pictures.ts`. They show a healthy shop, and the
- * operator's view once a node is down.
+ * Takes the screenshots of docs/guides/console.md and the README: `node test/e2e/console-pictures.ts`. They show a sample shop's data on a
+ * healthy cluster, and then the console while a node is down.
  */
 
 import { fileURLToPath } from 'node:url';
@@ -80,7 +80,7 @@ async function fillShop(shop: TestCluster): Promise<void> {
   await Promise.all(['tea', 'milk'].map((item) => db.put('notes/ada', { items: [item] })));
 }
 
-/** Writes that ask for as many copies as there are nodes, one a second. */
+/** Sends writes with w=3 every second. They fail, because one of the three nodes is down. */
 async function keepFailing(seconds: number): Promise<void> {
   const write = async (key: string, client: string): Promise<void> => {
     const headers = { 'User-Agent': client, 'Content-Type': 'application/json' };

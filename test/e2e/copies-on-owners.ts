@@ -1,4 +1,4 @@
-/** Compares where the keys of a cluster are stored with who owns them. */
+/** Checks that each key in a cluster is stored on exactly the nodes that own it. */
 
 import assert from 'node:assert/strict';
 
@@ -14,13 +14,13 @@ export async function clusterPage(client: KeyClient): Promise<ClusterPage> {
   return clusterSchema.parse(JSON.parse(reply.body.toString()));
 }
 
-/** Whether the cluster has reached the latest compatibility level. Requests in flight at that moment restart. */
+/** Whether the cluster has reached the latest compatibility level. Requests that are in flight when the level rises are restarted. */
 export async function hasRisen(client: KeyClient): Promise<boolean> {
   const { level, members } = await clusterPage(client);
   return level === latestLevel && members.every(({ speaks }) => speaks === level);
 }
 
-/** One sentence for each key that is not stored on exactly its three replicas. Checks the given keys, or all. */
+/** Returns a message for each key that is not stored on exactly its three replicas. Checks all keys unless `keys` is given. */
 export async function misplacedKeys(
   nodes: ReadonlyMap<string, KeyClient>,
   keys?: readonly string[],

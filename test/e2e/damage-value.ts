@@ -3,7 +3,7 @@
 import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Returns in how many log files the value was found and corrupted. */
+/** Returns the number of log files in which the value was found and corrupted. */
 export async function damageValue(dataDirectory: string, value: string): Promise<number> {
   const folder = join(dataDirectory, 'log');
   let found = 0;

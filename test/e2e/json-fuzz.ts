@@ -1,6 +1,6 @@
 /**
- * A seeded fuzzer for every route that takes JSON, against a real node with a small heap. The routes and the shapes of their
- * bodies come from `/openapi.json`. The node must survive, answer as described, and never answer 500.
+ * A seeded fuzzer for every route that accepts JSON, run against a real node with a small heap. The routes and their body schemas come from
+ * `/openapi.json`. The node must not crash or return status 500, and its responses must match that document.
  *
  *   npx node test/e2e/json-fuzz.ts --seed 7 --rounds 50
  */
@@ -15,7 +15,7 @@ import { mismatchOf, type ApiDocument } from '../support/frontends/described-ans
 import { boundMs } from './wait-bound.ts';
 import { startCommand } from './run-command.ts';
 
-/** The parts of a JSON schema that give a body its shape. */
+/** The subset of JSON Schema that is used to generate request bodies. */
 interface Shape {
   readonly type?: string | readonly string[];
   readonly properties?: Readonly<Record<string, Shape>>;
@@ -46,7 +46,7 @@ const strings = [
 const numbers = ['0', '1', '-1', '1.5', '1e400', '9007199254740993', '-0'];
 const wrong = ['null', 'true', '[]', '{}', '[[]]', '{"a":null}', '""', '0', '1e999'];
 
-/** Writes bodies that are valid but for a few places, of which one may be huge. */
+/** Generates a request body that is mostly valid. A few of its values may be invalid, and at most one may be huge. */
 class BodyWriter {
   readonly #random: SimRandom;
   #mayGrow: boolean;
@@ -114,7 +114,7 @@ class BodyWriter {
     return isHuge;
   }
 
-  /** Around each limit. */
+  /** Picks a size close to one of the server's limits. */
   #size(): number {
     return this.#random.pick([999, 1_001, 10_000, 30_000, 400_000, 3_000_000]);
   }
@@ -157,7 +157,7 @@ export async function withSmallHeap(work: (url: string) => Promise<void>): Promi
   }
 }
 
-/** Sends `rounds` bodies to each route, and returns how often each status was answered. */
+/** Sends `rounds` bodies to each route, and returns the number of responses with each status code. */
 export async function fuzzJsonRoutes(
   url: string,
   seed: number,

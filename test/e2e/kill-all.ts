@@ -1,9 +1,9 @@
 /**
- * `node test/e2e/kill-all.ts --rounds 20`: 64 connections write, all nodes die at a random instant, all come back, and every
- * write that was acknowledged must be there with its value.
+ * `node test/e2e/kill-all.ts --rounds 20`: in each round, 64 connections write until all nodes are killed at a random moment. After the
+ * nodes restart, every acknowledged write must be readable with its value.
  *
- * Every value is unique, so a value of another write, or of an earlier round, is seen as such. A write that
- * was not acknowledged may be there or not; its key must be absent or hold that write's value.
+ * Every value is unique, so a value from another write or an earlier round is detected. An unacknowledged write may or may not survive, and
+ * is not checked.
  */
 
 import { Agent } from 'node:http';
@@ -15,12 +15,12 @@ import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 
 const connections = 64;
-/** The nodes die at most this long after there is load. */
+/** The maximum random delay between reaching `acknowledgedMin` writes and killing the nodes. */
 const killAfterMsMax = 1_000;
-/** The nodes die at a random instant after this many writes, however slow the machine is. */
+/** The nodes are killed only after this many writes are acknowledged, however slow the machine is. */
 const acknowledgedMin = 100;
 const loadWithinMs = 60_000;
-/** Values of many lengths, so that batches are cut at many places. */
+/** The maximum value size. Sizes are random, so that the kill interrupts write batches at many different offsets. */
 const valueBytesMax = 2_000;
 
 const { values } = parseArgs({
@@ -35,12 +35,15 @@ try {
   await cluster.remove();
   console.log(`${rounds} rounds, ${total} acknowledged writes, none lost`);
 } catch (error) {
-  // The folder stays for a look; the nodes would only continue writing to it.
+  // Keep the folder for inspection, but kill the nodes so that they stop writing to it.
   await cluster.kill(...cluster.ids);
   throw error;
 }
 
-/** Throws with the key and the folder of the cluster at the first write that is lost; returns how many there were. */
+/**
+ * Runs all rounds and returns the number of acknowledged writes. If a write is lost, throws an error naming its key and the cluster's
+ * folder.
+ */
 async function playRounds(): Promise<number> {
   const all = new Map<string, string>();
   await cluster.start();
@@ -48,12 +51,12 @@ async function playRounds(): Promise<number> {
   for (let round = 1; round <= rounds; round++) {
     for (const [key, value] of await oneRound(round)) all.set(key, value);
   }
-  // The writes of early rounds have also survived all later kills.
+  // Check that the writes of earlier rounds have also survived all later kills.
   await readBack(all);
   return all.size;
 }
 
-/** Returns the acknowledged writes. */
+/** Writes, kills and restarts all nodes, and verifies the acknowledged writes. Returns those writes. */
 async function oneRound(round: number): Promise<ReadonlyMap<string, string>> {
   const startedAt = performance.now();
   const acknowledged = new Map<string, string>();
@@ -90,7 +93,7 @@ async function writeUntilDead(round: number, acknowledged: Map<string, string>):
       const reply = await client.put(key, value);
       if (hasStatus(reply, 204)) acknowledged.set(key, value);
       else unknown += 1;
-      // The nodes die together, so a connection that breaks is the end of this round's writes.
+      // All nodes are killed together, so a broken connection means that this round is over.
       if (reply.kind !== 'answered') return;
     }
   }

@@ -1,4 +1,4 @@
-/** A small load for the end-to-end tests, and a check that it was stored. */
+/** Helpers that generate a small load in end-to-end tests and check that it was stored. */
 
 import type { KeyClient } from '../../src/program/api-client/key-client.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -6,12 +6,12 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 const arriveWithinMs = 60_000;
 const readers = 16;
 
-/** `name-1` to `name-<count>`. */
+/** Returns the keys `name-1` to `name-<count>`. */
 export function numbered(name: string, count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `${name}-${index + 1}`);
 }
 
-/** Calls `action` for every item, this many at a time; rejects with the first failure. */
+/** Calls `action` for every item, with at most `concurrency` calls in flight. Rejects with the first failure. */
 export async function eachInParallel<Item>(
   items: readonly Item[],
   concurrency: number,
@@ -25,8 +25,8 @@ export async function eachInParallel<Item>(
 }
 
 /**
- * Waits until a node has these keys on its own disk, each with its value where `valueOf` returns one; returns how many it
- * still lacks at the end.
+ * Waits until a node stores all these keys locally, with the expected values if `valueOf` is given. Returns the number of keys that are
+ * still missing at the timeout.
  */
 export async function missingAt(
   node: KeyClient,

@@ -1,12 +1,12 @@
 /**
- * From three nodes to six and back to the three others, with 100,000 keys, while 64 connections read and write.
+ * Grows a cluster from three nodes to six, then removes the original three, with 100,000 keys and 64 connections reading and writing.
  *
  *   node test/e2e/members-round.ts [--keys 100000] [--connections 64]
  *
- * First one node joins, then two more, and then the first three leave. In the middle of each change a node is killed;
- * the latencies before that are compared with those of a quiet period. No acknowledged write may be lost
- * meanwhile, no request may fail at every node, no deleted key may come back, and in the end each key is on its owners
- * and nowhere else. Quorums are strict: under sloppy ones a read may miss a write whose hint is in flight.
+ * First one node joins, then two more, and then the first three leave. A node is killed in the middle of each change. Latencies before and
+ * after the kill are printed, along with a steady-state baseline. No acknowledged write may be lost, no request may fail on every node, and
+ * no deleted key may reappear. At the end, each key must be stored on its owners and nowhere else. The test uses strict quorums, because
+ * with sloppy quorums a read may miss a write whose hint is in flight.
  */
 
 import assert from 'node:assert/strict';
@@ -27,10 +27,12 @@ const { values: options } = parseArgs({
     connections: { type: 'string', default: '64' },
   },
 });
-/** So that the load leaves half of two cores free, and latencies reflect the nodes. */
+/**
+ * The pause between a connection's rounds. It leaves one of two cores idle, so that latencies reflect the nodes rather than CPU contention.
+ */
 const pauseMs = 50;
 const quietMs = 15_000;
-/** How long new owners are filled before a node is killed; 100,000 keys take several seconds. */
+/** How long the new owners fetch data before a node is killed. Transferring 100,000 keys takes several seconds. */
 const fillingMs = 2_000;
 const triesMax = 50;
 const deleted = numbered('deleted', 2_000);
@@ -48,7 +50,7 @@ async function lookAgain(): Promise<void> {
   nodes = new Map(cluster.nodes.map(({ id, address }) => [id, new KeyClient(address, agent)]));
 }
 
-/** Asks one node after the other until one answers as it should. */
+/** Tries the nodes in turn until one replies with the expected `status`, by default 200 or 204. */
 async function atSomeNode(
   first: number,
   ask: (node: KeyClient) => ReturnType<KeyClient['get']>,
@@ -69,7 +71,7 @@ async function atSomeNode(
   }
 }
 
-/** Writes its own key, and reads that key and other keys, which never change. */
+/** One connection's loop: writes and reads back its own key, and reads preloaded keys, which never change. */
 async function work(connection: number, keys: readonly string[]): Promise<void> {
   const own = `own-${connection}`;
   await sleep((pauseMs * connection) / connections);
@@ -95,7 +97,7 @@ async function run(...words: readonly string[]): Promise<string> {
   return result.stdout;
 }
 
-/** Applies the current plan, and kills a node in the middle. Prints the latencies before and after that. */
+/** Applies the pending membership plan, and kills `victim` partway through. Prints the latencies before and after the kill. */
 async function apply(name: string, victim: string): Promise<void> {
   const version = / apply (\d+) /.exec(await run('plan'))?.[1] ?? '';
   const { configPath, dataRoot } = cluster.local;
@@ -122,7 +124,7 @@ function report(name: string, tookMs: number): void {
   );
 }
 
-/** Lets new owners fetch for a while, as a node other than `victim` sees it. */
+/** Waits until a node other than `victim` reports that the membership change has begun, then lets the new owners fetch data for a while. */
 async function fillForAWhile(victim: string): Promise<void> {
   const [client] = [...nodes].flatMap(([name, node]) => (name === victim ? [] : [node]));
   assert.ok(client !== undefined);

@@ -1,17 +1,17 @@
 /**
- * Real nodes under real faults, judged by the simulator's checkers:
+ * Injects real faults into real nodes, and verifies the history with the simulator's checkers. A "story" is a named fault scenario.
  *
  *   node test/e2e/real-faults.ts --story partition,pause    stories, on one cluster; --story list names them
  *   node test/e2e/real-faults.ts --seed 7 --seconds 600     the story `mix`, its faults drawn from the seed
  *
- * In the mix, clients also send plain writes and atomic updates to the same keys. Its options:
+ * In `mix`, clients also send blind writes and atomic updates to the same keys. Options for `mix`:
  *
  *   --nodes 5                   three by default; each key has three replicas
  *   --strict                    strict quorums instead of the default, sloppy ones
  *   --upgrade-from 4a021705     the nodes begin with that release, and are upgraded one by one in the first half
  *
- * `--history FILE` writes what the clients of plain keys did in the format of `mini-dynamo simulate --history`. Exit codes: 0 all
- * guarantees held, 1 one was violated, 77 this machine forbids it, and standard output says why.
+ * `--history FILE` saves the history of the put/get/delete clients in the format of `mini-dynamo simulate --history`. The exit code is 0 if
+ * all guarantees held, 1 if any was violated, and 77 if this machine cannot run the test (the reason is printed to standard output).
  */
 
 import { writeFileSync } from 'node:fs';
@@ -48,7 +48,8 @@ const { values } = parseArgs({
     nodes: { type: 'string', default: '3' },
     strict: { type: 'boolean', default: false },
     'upgrade-from': { type: 'string' },
-    // The program of that release. It is installed outside, where there is a network.
+    // Internal: the entry point of the `--upgrade-from` release. The outer process installs it, since the namespaces have no internet
+    // access.
     'former-main': { type: 'string' },
     history: { type: 'string' },
   },
@@ -77,7 +78,7 @@ async function runOutside(chosen: readonly Story[]): Promise<number> {
     console.log(problem);
     return skippedExitCode;
   }
-  // The seed may have been drawn just now.
+  // Pass the seed explicitly, since the default is random and the inner process must use the same seed.
   const words = [import.meta.filename, ...process.argv.slice(2), '--seed', String(seed)];
   const commit = values['upgrade-from'];
   if (commit === undefined) return await runInOwnNetwork(words);
@@ -98,7 +99,7 @@ function releaseOf(commit: string): Release {
   );
 }
 
-/** Plays the stories one after the other, until one violates a guarantee. */
+/** Runs the stories in order, and stops at the first that fails. Returns the exit code. */
 async function run(chosen: readonly Story[]): Promise<number> {
   const options: FaultClusterOptions = Object.assign({}, ...chosen.map((story) => story.options));
   const cluster = await FaultCluster.start(options);

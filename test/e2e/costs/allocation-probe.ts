@@ -1,6 +1,6 @@
 /**
- * Loaded into a node before its own code (`node --import`): reports, whenever SIGUSR2 asks, how many bytes have been
- * allocated on its heap since it started. The product has no code for it.
+ * Preloaded into a node with `node --import`. On SIGUSR2, it prints the total bytes allocated on the heap since the process started. This
+ * keeps the instrumentation out of production code.
  */
 
 import { getHeapStatistics } from 'node:v8';

@@ -1,11 +1,11 @@
 /**
- * The maximum cost of one operation, over all three nodes together.
+ * The maximum cost of one operation, summed over all three nodes.
  *
- * Counts, not times: they say the same on a busy machine. One request at a time on one connection has counts that
- * are nearly exact, so a budget is what was counted, plus what heartbeats and the odd split packet add, and
- * less than one more call for every operation. The operations of a pipeline share one event-loop tick, one flush and one fsync.
+ * Budgets are counts rather than times, so they also hold on a busy machine. With one request at a time on one connection, the counts are
+ * nearly deterministic. Each system call budget is the measured count plus a margin for heartbeats and occasional split packets. The margin
+ * is less than one call per operation. Pipelined operations share one event-loop tick, one flush and one fsync.
  *
- * A budget that is exceeded for a good reason is raised here, with that reason.
+ * If a change exceeds a budget for a good reason, raise the budget here and state the reason.
  */
 
 export interface CostBudget {
@@ -14,12 +14,12 @@ export interface CostBudget {
   readonly protocol: 'http' | 'redis';
   /** Operations sent in one packet. */
   readonly pipeline: number;
-  /** Calls that read from sockets, files and event descriptors, and that write to them. */
+  /** The maximum number of read and of write system calls, on sockets, files and event descriptors. */
   readonly readsMax: number;
   readonly writesMax: number;
   /**
-   * Bytes of JavaScript objects: twice as many as on a quiet machine. On a busy one it takes longer until the code is
-   * optimized, and unoptimized code allocates more.
+   * The maximum bytes allocated on the JavaScript heap. It is twice the amount measured on an idle machine, because a busy machine takes
+   * longer to optimise the code, and unoptimised code allocates more.
    */
   readonly heapBytesMax: number;
 }
@@ -81,5 +81,7 @@ export const budgets: readonly CostBudget[] = [
   },
 ];
 
-/** Fsyncs of a single PUT: W replicas must have it on disk before the reply, and each of the N fsyncs it once. */
+/**
+ * The allowed number of fsyncs for one PUT. W replicas must fsync it before the reply, and each of the N replicas fsyncs it at most once.
+ */
 export const syncsOfOnePut = { min: 2, max: 3 };

@@ -1,4 +1,4 @@
-/** A client that sends one packet after the other on one connection, each when the one before it is answered. */
+/** A client that uses a single connection, and sends each packet only after the previous packet's replies have arrived. */
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -38,7 +38,7 @@ export class CountedClient {
     return new CountedClient(socket, budget);
   }
 
-  /** Sends so many packets of the budget's operation; throws when one is not answered as it should be. */
+  /** Sends the given number of packets of the budget's operation. Throws on an unexpected reply. */
   async send(packets: number): Promise<void> {
     const { pipeline, protocol } = this.#budget;
     for (let packet = 0; packet < packets; packet++) {
@@ -78,7 +78,7 @@ export class CountedClient {
     return this.#received.length < end ? -1 : end;
   }
 
-  /** Where all replies of a pipeline end, which are all of one length. */
+  /** The end offset of the pipeline's replies, which are all identical; negative while they are incomplete. */
   #endOfRedis(): number {
     const reply = this.#budget.operation === 'put' ? '+OK\r\n' : `$${valueBytes}\r\n${value}\r\n`;
     const all = reply.repeat(this.#budget.pipeline);

@@ -1,4 +1,4 @@
-/** A node whose system calls and whose allocations are counted from outside. */
+/** A node process whose system calls and heap allocations are counted externally. */
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { answerPrefix } from './allocation-probe.ts';
 
 const probePath = join(import.meta.dirname, 'allocation-probe.ts');
 
-/** It serves all tests of its file, which take minutes on a busy machine. */
+/** The timeout for the node process. It serves all tests in a file, which take minutes on a busy machine. */
 const nodeBoundMs = 900_000;
 
 export interface Counts {
@@ -40,7 +40,7 @@ export class CountedNode {
     return pid;
   }
 
-  /** Counts since the node started. Every read or write system call counts, on any kind of descriptor. */
+  /** Returns the totals since the node started. They include every read and write system call, on any kind of descriptor. */
   async counts(): Promise<Counts> {
     const answer = once(this.#lines, 'line') as Promise<[string]>;
     this.#command.child.kill('SIGUSR2');

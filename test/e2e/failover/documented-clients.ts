@@ -1,7 +1,7 @@
 /**
- * The examples of docs/operations/high-availability.md as running programs. Each adds the
- * current time to the set that has its name, and prints
- * the time once that is acknowledged. Queue libraries do so in a job, with the time at which it was enqueued.
+ * Runs the client examples from docs/operations/high-availability.md as programs. Each program repeatedly adds the current time to a set
+ * named after the program, and prints the time once the write is acknowledged. With the queue libraries, a job does the write, using the
+ * time at which it was enqueued.
  */
 
 import assert from 'node:assert/strict';
@@ -18,7 +18,7 @@ export const python = '/usr/bin/python3';
 
 const page = readFileSync(join(repositoryRoot, 'docs', 'operations/high-availability.md'), 'utf8');
 
-/** Replaces the addresses of the examples by these ports of the loopback. */
+/** Replaces the node addresses in an example with 127.0.0.1 and the given ports. */
 export function withPorts(text: string, ports: readonly number[]): string {
   return text.replaceAll(
     /10\.0\.0\.(\d)(\D{1,12})9001/g,
@@ -26,13 +26,13 @@ export function withPorts(text: string, ports: readonly number[]): string {
   );
 }
 
-/** The first code block under a heading of the page. */
+/** The first code block under `heading` in the documentation page, with its addresses replaced. */
 export function exampleOf(heading: string, ports: readonly number[]): string {
   const [, code] = new RegExp(`^#+ ${heading}\\n[^]*?^\`\`\`\\w+\\n([^]*?)^\`\`\``, 'm').exec(page) ?? [];
   return withPorts(code ?? assert.fail(`no example for ${heading}`), ports);
 }
 
-/** A child process, whose output is kept. */
+/** A child process whose output is captured. */
 export class Program {
   readonly name: string;
   readonly acknowledged: number[] = [];
@@ -61,7 +61,7 @@ export class Program {
   }
 }
 
-/** Runs `write` ten times a second, until the test's process has gone. */
+/** Starts a Node program that runs `write` ten times a second, until the test process exits. */
 function javascript(name: string, setup: string, write: string): Program {
   const code = `
     import { setTimeout as sleep } from 'node:timers/promises';
@@ -76,7 +76,7 @@ function javascript(name: string, setup: string, write: string): Program {
   return new Program(name, [process.execPath, '--input-type=module', '--eval', code]);
 }
 
-/** `change` edits the example. */
+/** Starts one documented client. `change` can edit the example's source before it runs. */
 type Start = (
   place: { ports: readonly number[]; folder: string },
   change?: (example: string) => string,
@@ -150,7 +150,7 @@ export const startSidekiq: Start = ({ ports, folder }) => {
   return new Program('Sidekiq', ['sidekiq', '--require', file, '--concurrency', '2']);
 };
 
-/** A client with one address and no timeouts. It has three connections, so each node gets one. */
+/** Starts a client with a single address and no timeouts. It opens three connections, so that the proxy sends one to each node. */
 export function startRedisAt(name: string, port: number): Program {
   return javascript(
     name,

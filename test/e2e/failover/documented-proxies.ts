@@ -1,4 +1,7 @@
-/** HAProxy with deploy/haproxy.cfg, and nginx with the block of docs/operations/high-availability.md. Only their addresses are replaced. */
+/**
+ * Starts HAProxy with deploy/haproxy.cfg, and nginx with the configuration from docs/operations/high-availability.md. Only the addresses
+ * are changed.
+ */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +16,7 @@ interface Place {
   readonly port: number;
 }
 
-/** Debian installs servers outside the `PATH` of ordinary users. */
+/** The path of a server's executable. Falls back to `/usr/sbin`, which Debian leaves out of the `PATH` of non-root users. */
 export function serverPath(name: string): string {
   return findProgram(name) ?? `/usr/sbin/${name}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Clients on all nodes that increment a few counters during faults. No two increments may return the same value. At the end each counter
- * includes all acknowledged increments, and no more than may have been applied.
+ * Clients on all nodes that increment a few counters while faults are injected. No two increments of a counter may return the same value. A
+ * counter's final value must include all acknowledged increments, and may also include increments whose outcome is unknown.
  */
 
 import { Agent } from 'node:http';
@@ -14,7 +14,7 @@ import type { FaultCluster } from './fault-cluster.ts';
 const clientsPerNode = 4;
 const keyCount = 50;
 const pauseMs = 10;
-/** The pause of a client whose node is down. */
+/** The pause between requests while the client's node is down. */
 const pauseWhileDownMs = 50;
 const giveUpAfterMs = 30_000;
 const guarantee = 'changes-are-made-once';
@@ -23,7 +23,7 @@ interface Count {
   readonly key: string;
   /** The values that increments returned. */
   readonly told: number[];
-  /** Increments that may have been applied. */
+  /** The number of increments whose outcome is unknown. */
   unknown: number;
 }
 
@@ -34,7 +34,7 @@ export class CountedLoad {
   readonly #clients: readonly Promise<void>[];
   #isOver = false;
 
-  /** Starts at once, with keys of the story's name. */
+  /** Starts the clients immediately. `story`, the name of the fault scenario, is used as the key prefix. */
   constructor(cluster: FaultCluster, story: string, random: SimRandom) {
     this.#cluster = cluster;
     this.#counts = Array.from({ length: keyCount }, (_, index) => ({
@@ -73,7 +73,7 @@ export class CountedLoad {
     return 'sent';
   }
 
-  /** Reads all numbers once the faults are over. */
+  /** Reads every counter and returns the violations. Call it after the faults have ended. */
   async judge(): Promise<readonly Violation[]> {
     const [id = ''] = this.#cluster.ids;
     const broken = await Promise.all(

@@ -1,26 +1,26 @@
 /**
- * A wall clock that can be set, for a real process: libfaketime (Wolfgang Hommel), preloaded, adds an offset from a file to the machine's
- * time. The monotonic clock stays the machine's, as it does when an operator sets a clock.
+ * An adjustable wall clock for a real process. It preloads libfaketime (Wolfgang Hommel), which reads an offset from a file and adds it to
+ * the system time. The monotonic clock is unaffected, just as when an operator sets the clock.
  */
 
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 
 const libraryFolder = '/usr/lib';
-/** For processes with threads. */
+/** The variant of the library for multithreaded processes. */
 const libraryName = 'faketime/libfaketimeMT.so.1';
 
 export class FakeClock {
   readonly #path: string;
   readonly #library: string;
 
-  /** `path` is a file of this clock's own. */
+  /** `path` is the file that holds the offset. Each clock needs its own file. */
   constructor(path: string, library: string) {
     this.#path = path;
     this.#library = library;
     this.set(0);
   }
 
-  /** Sets the offset from the machine's clock, effective at the next reading. Negative is behind. */
+  /** Sets the offset from the system clock, effective the next time the process reads the time. A negative offset sets the clock back. */
   set(offsetMs: number): void {
     writeFileSync(this.#path, `${offsetMs < 0 ? '-' : '+'}${(Math.abs(offsetMs) / 1000).toFixed(3)}\n`);
   }
@@ -36,7 +36,7 @@ export class FakeClock {
   }
 }
 
-/** Where libfaketime lies; undefined when it is not installed. */
+/** The path of libfaketime; undefined if it is not installed. */
 export function fakeClockLibrary(): string | undefined {
   if (process.platform !== 'linux') return undefined;
   const folders = readdirSync(libraryFolder).filter((name) => name.includes('linux-gnu'));

@@ -1,8 +1,9 @@
 /**
- * Real nodes in a fault network: each can be killed, paused, given another clock, or a disk that is
- * full or fails to fsync.
+ * A cluster of real node processes on a `FaultNetwork`. Tests can kill or pause a node, skew its clock, fill its disk, or make its fsyncs
+ * fail.
  *
- * Their data is in memory, so it disappears with their namespaces. As with any kill, data that reached the kernel survives, fsynced or not.
+ * The data directories are on tmpfs, so they disappear with the namespaces. Killing a node does not lose data that has reached the kernel,
+ * whether or not it was fsynced.
  */
 
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
@@ -25,22 +26,24 @@ import { mainPath } from '../run-command.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
 import { FaultNetwork } from './fault-network.ts';
 
-/** Inside the memory file system that the fault network has mounted. */
+/** The cluster's folder, inside the tmpfs that `FaultNetwork` mounts on `/run`. */
 const folder = '/run/mini-dynamo';
 const port = 7000;
-/** A limit, not memory that is taken. */
+/** The size limit of each node's tmpfs. This memory is not allocated up front. */
 const diskBytes = 1024 * 1024 * 1024;
-/** Attempts to shrink a disk while its node writes. */
+/** Maximum attempts to shrink a disk while its node is writing. */
 const limitAttemptsMax = 10;
 /** How long to wait for a node to exit after its fsyncs start to fail. */
 const endWithinMs = 15_000;
 
 /** Clocks that are at most this far off count as healthy. */
 export const smallClockOffsetMsMax = 200;
-/** How long after its clock is right again a node may still give timestamps from the wrong time. */
+/** How long a node may keep issuing skewed timestamps after its clock has been corrected. */
 const clockSettlesMs = 1_000;
 
-/** Shorter than the defaults, so that a story that waits for each of them takes seconds. */
+/**
+ * Timeouts and intervals that are shorter than the defaults, so that a fault scenario can wait for each of them and still run in seconds.
+ */
 export const timing = {
   requestTimeoutMs: 1_000,
   heartbeatMs: 200,
@@ -50,13 +53,13 @@ export const timing = {
 } as const;
 
 export interface FaultClusterOptions {
-  /** Three by default; each key has three replicas. */
+  /** The number of nodes; three by default. Each key always has three replicas. */
   readonly nodes?: number;
-  /** Gives nodes clocks that can be set; needs libfaketime. */
+  /** Whether the nodes get adjustable clocks. Requires libfaketime. */
   readonly fakeClocks?: boolean;
   /** Defaults to the store's own setting. */
   readonly quorumMode?: NodeConfig['quorumMode'] | undefined;
-  /** The program of an earlier release, which each node runs until it is upgraded. */
+  /** The path of an earlier release's entry point. Each node runs that release until it is upgraded. */
   readonly formerMain?: string | undefined;
 }
 
@@ -64,11 +67,11 @@ export class FaultCluster extends ThrowawayCluster {
   readonly network: FaultNetwork;
   readonly #processes = new Map<string, ChildProcess>();
   readonly #clocks = new Map<string, FakeClock>();
-  /** Until when the clock of each node was far off, in `performance.now()`. */
+  /** For each node, the `performance.now()` time until which its clock counts as badly skewed. */
   readonly #farOffUntilMs = new Map<string, number>();
-  /** Timestamps never go back, so they stay ahead after a clock that was ahead is reset. */
+  /** Whether any clock has been far ahead. Timestamps never decrease, so they stay ahead even after that clock is corrected. */
   #wasFarAhead = false;
-  /** The programs of the nodes that run an earlier release. */
+  /** The entry point of each node that still runs an earlier release. */
   readonly #formerMains = new Map<string, string>();
   #isUpgraded = false;
 
@@ -85,7 +88,7 @@ export class FaultCluster extends ThrowawayCluster {
     for (const id of this.ids) this.#clocks.set(id, new FakeClock(join(folder, `${id}.clock`), library));
   }
 
-  /** Makes the network and the nodes file, starts all nodes and waits until they see each other. */
+  /** Creates the network and the nodes file, starts all nodes, and waits until they are connected to each other. */
   static async start(options: FaultClusterOptions = {}): Promise<FaultCluster> {
     const ids = Array.from({ length: options.nodes ?? 3 }, (_, index) => `n${index + 1}`);
     const network = new FaultNetwork(ids);
@@ -113,19 +116,19 @@ export class FaultCluster extends ThrowawayCluster {
     return quorumMode === 'sloppy' && this.ids.length > quorum.n;
   }
 
-  /** Whether `checkUpgraded` has succeeded. */
+  /** Whether `checkUpgraded` has returned true. */
   get isUpgraded(): boolean {
     return this.#isUpgraded;
   }
 
-  /** Asks all nodes whether they have the latest compatibility level and a cluster id. */
+  /** Checks whether all nodes report the latest compatibility level and a cluster id. */
   async checkUpgraded(): Promise<boolean> {
     const pages = await Promise.all(this.nodes.map(({ address }) => pageOf(address, 'GET /cluster')));
     this.#isUpgraded ||= pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
     return this.#isUpgraded;
   }
 
-  /** Stops a node as a deployment does, and starts it with the current program. */
+  /** Stops a node with SIGTERM, as a deployment would, and restarts it on the current version. */
   async upgrade(id: string): Promise<void> {
     await this.#end('SIGTERM', [id]);
     this.#formerMains.delete(id);
@@ -137,7 +140,7 @@ export class FaultCluster extends ThrowawayCluster {
     return child !== undefined && child.exitCode === null && child.signalCode === null;
   }
 
-  /** Starts all nodes, or these, each in its own network, and waits until they answer. */
+  /** Starts the given nodes (by default all), each in its own network namespace, and waits until they pass the health check. */
   override async start(...ids: readonly string[]): Promise<void> {
     const stopped = (ids.length === 0 ? this.ids : ids).filter((id) => !this.isRunning(id));
     await Promise.all(stopped.map((id) => this.#start(id)));
@@ -161,7 +164,7 @@ export class FaultCluster extends ThrowawayCluster {
     this.#processes.get(id)?.kill('SIGCONT');
   }
 
-  /** Sets a node's wall clock this far from the machine's. */
+  /** Sets the offset of a node's wall clock from the system clock. */
   setClock(id: string, offsetMs: number): void {
     const clock = this.#clocks.get(id);
     if (clock === undefined) throw new Error(`${id} has the clock of this machine`);
@@ -172,29 +175,31 @@ export class FaultCluster extends ThrowawayCluster {
       this.#farOffUntilMs.set(id, performance.now() + clockSettlesMs);
   }
 
-  /** Whether the timestamps of a node may have been far from real time since `sinceMs`, a time of `performance.now()`. */
+  /** Whether a node's timestamps may have been far from real time at any point since `sinceMs`, a `performance.now()` value. */
   wasClockFarOff(id: string, sinceMs: number): boolean {
     return this.#wasFarAhead || (this.#farOffUntilMs.get(id) ?? -Infinity) >= sinceMs;
   }
 
-  /** Limits the free space on a node's disk; undefined lifts the limit. Retries if the node writes more than that meanwhile. */
+  /** Shrinks a node's disk so that `freeBytes` remain free; undefined removes the limit. */
   limitDisk(id: string, freeBytes: number | undefined): void {
     for (let attempt = 1; ; attempt++) {
       const { blocks, bfree, bsize } = statfsSync(dataDirectoryOf(id));
       const bytes = freeBytes === undefined ? diskBytes : (blocks - bfree) * bsize + freeBytes;
-      // With its source named, the other options of the mount are left as they are: a user namespace may not repeat them.
+      // Name the source explicitly. Otherwise `mount` passes the existing mount options again, which fails in a user namespace.
       const options = ['-t', 'tmpfs', '-o', `remount,size=${bytes}`, 'tmpfs', dataDirectoryOf(id)];
       try {
         execFileSync('mount', options, { stdio: 'pipe' });
         return;
       } catch (error) {
-        // On a busy machine the node may have written more than that before the mount was asked for.
+        // The remount fails if the node has written more than `freeBytes` since the measurement, which can happen on a busy machine.
         if (freeBytes === undefined || attempt === limitAttemptsMax) throw error;
       }
     }
   }
 
-  /** Makes every fsync of a node fail with EIO, so that it exits; false if it keeps running, as without `strace`. */
+  /**
+   * Makes every fsync of a node fail with EIO, which should make it exit. Returns false if it keeps running, as when `strace` is missing.
+   */
   async failSyncs(id: string): Promise<boolean> {
     const child = this.#processes.get(id);
     if (child === undefined || !this.isRunning(id)) return false;
@@ -209,7 +214,7 @@ export class FaultCluster extends ThrowawayCluster {
     return hasExited;
   }
 
-  /** Clears all faults except those of the clocks, and resolves once the nodes see each other. */
+  /** Clears all faults except clock offsets, and resolves once the nodes are connected to each other. */
   async mend(): Promise<void> {
     await this.network.heal();
     for (const id of this.ids) this.limitDisk(id, undefined);
@@ -223,7 +228,7 @@ export class FaultCluster extends ThrowawayCluster {
     if (amiss.length > 0) throw new Error(`${amiss.join('\n')}\n${this.allLogs()}`);
   }
 
-  /** The last lines that a node logged, over all its starts. */
+  /** The last lines of a node's log, which spans all its restarts. */
   logOf(id: string, lines = 25): string {
     return readFileSync(logPathOf(id), 'utf8').trim().split('\n').slice(-lines).join('\n');
   }
@@ -232,7 +237,7 @@ export class FaultCluster extends ThrowawayCluster {
     return this.ids.map((id) => `${id} said last:\n${this.logOf(id)}`).join('\n');
   }
 
-  /** Throws with the end of the node's log if it does not start. */
+  /** Starts a node. If it fails to start, throws an error that includes the tail of its log. */
   async #start(id: string): Promise<void> {
     this.#processes.set(id, this.#spawn(id));
     const answers = async (): Promise<boolean> => (await healthOf(this.node(id).address)).kind === 'yes';

@@ -1,12 +1,12 @@
 /**
- * A small network of the kernel's own: a bridge, and for each node a network namespace with an address on it.
+ * A virtual network for fault injection: a Linux bridge, and one network namespace per node attached to it.
  *
- *   hub (clients, 10.0.0.254) ──┬── n1 10.0.0.1      rules of nftables sit at the entry of each namespace:
- *                               ├── n2 10.0.0.2      what comes from some peer is dropped, dropped at
+ *   hub (clients, 10.0.0.254) ──┬── n1 10.0.0.1      nftables rules filter the input of each namespace:
+ *                               ├── n2 10.0.0.2      packets from a given peer are all dropped, dropped at
  *                               └── n3 10.0.0.3      random, or answered with a TCP reset
  *
- * Clients are never hindered, so that they see what a node that is cut off says. To be called inside its own namespaces (`own-network.ts`),
- * whose exit removes the whole network.
+ * Client traffic is never filtered, so clients can observe how an isolated node replies. Use this module only inside the private namespaces
+ * of `own-network.ts`. The whole network is removed with them when the program exits.
  */
 
 import { execFile, execFileSync } from 'node:child_process';
@@ -14,15 +14,15 @@ import { promisify } from 'node:util';
 
 const run = promisify(execFile);
 
-/** The fate of incoming packets: all are lost, a percentage is lost, or each TCP packet is answered by a reset. */
+/** What happens to incoming packets: all are dropped, a percentage is dropped, or each TCP packet is answered with a reset. */
 export type LinkFault =
   | { readonly kind: 'drop' | 'reset' }
   | { readonly kind: 'loss'; readonly percent: number };
 
-/** The namespaces and links exist once this returns; nothing is lost yet. */
+/** A network of nodes with injectable link faults. The constructor creates the namespaces and links, initially without faults. */
 export class FaultNetwork {
   readonly #ids: readonly string[];
-  /** By receiver, then by sender. */
+  /** The active faults, keyed by receiver and then by sender. */
   readonly #faults = new Map<string, Map<string, LinkFault>>();
   readonly #slowed = new Set<string>();
   #hitPackets = 0;
@@ -49,19 +49,19 @@ export class FaultNetwork {
     return `10.0.0.${this.#ids.indexOf(id) + 1}`;
   }
 
-  /** The start of a command line that runs a program in a node's namespace, as the process that is started. */
+  /** The command prefix that runs a program in a node's namespace. `nsenter` execs the program, so the spawned pid is the program's own. */
   commandOf(id: string): readonly [string, ...string[]] {
     return ['nsenter', `--net=/run/netns/${id}`, '--'];
   }
 
-  /** Packets from `from` to `to` suffer this from now on. */
+  /** Applies `fault` to all further packets from `from` to `to`. */
   async hurt(from: string, to: string, fault: LinkFault): Promise<void> {
     const faults = this.#faults.get(to) ?? new Map<string, LinkFault>();
     this.#faults.set(to, faults.set(from, fault));
     await this.#apply(to);
   }
 
-  /** Limits the rate at which a node sends. A fifth of a second's worth of packets waits, and the rest is lost. */
+  /** Limits a node's outgoing bandwidth. Up to 200 ms worth of packets are queued, and the excess is dropped. */
   async slow(id: string, kilobitsPerSecond: number): Promise<void> {
     this.#slowed.add(id);
     await this.#runIn(
@@ -70,7 +70,7 @@ export class FaultNetwork {
     );
   }
 
-  /** Nothing passes between these nodes and the others, either way. */
+  /** Partitions the given nodes from all others, in both directions. */
   async isolate(...side: readonly string[]): Promise<void> {
     const others = this.#ids.filter((id) => !side.includes(id));
     for (const one of side) {
@@ -90,7 +90,7 @@ export class FaultNetwork {
     this.#slowed.clear();
   }
 
-  /** How many packets met a fault that was in force until now, since `countAnew`. */
+  /** The number of packets that matched a fault rule since the last call to `countAnew`. */
   async hitPackets(): Promise<number> {
     for (const id of this.#faults.keys()) await this.#apply(id);
     return this.#hitPackets;
@@ -100,7 +100,7 @@ export class FaultNetwork {
     this.#hitPackets = 0;
   }
 
-  /** Replaces the rules of a namespace in one transaction, after adding up what the old ones hit. */
+  /** Atomically replaces a namespace's rules, and adds the packet counters of the old rules to `#hitPackets`. */
   async #apply(id: string): Promise<void> {
     const rules = [...(this.#faults.get(id) ?? [])].map(
       ([from, fault]) => `add rule inet faults input ip saddr ${this.hostOf(from)} ${verdictOf(fault)}`,
@@ -116,11 +116,11 @@ export class FaultNetwork {
     for (const [, packets] of stdout.matchAll(/counter packets (\d+)/g)) this.#hitPackets += Number(packets);
   }
 
-  /** Runs a command in a node's namespace; resolves to what it wrote. */
+  /** Runs a command in a node's namespace, and resolves to its standard output. */
   async #runIn(id: string, commandLine: string, input = ''): Promise<string> {
     const [command, ...words] = this.commandOf(id);
     const running = run(command, [...words, ...commandLine.split(' ')], { env: environmentWithTools() });
-    // A command that has already exited reads no input; its exit code reports the result.
+    // Ignore write errors, which occur if the command has already exited. Its exit code reports any failure.
     running.child.stdin?.on('error', () => undefined).end(input);
     return (await running).stdout;
   }
@@ -137,7 +137,7 @@ function verdictOf(fault: LinkFault): string {
   }
 }
 
-/** Administrators' tools may lie outside of the path of other users. */
+/** The environment with the `sbin` folders added to `PATH`, since the `PATH` of non-root users may lack them. */
 function environmentWithTools(): NodeJS.ProcessEnv {
   return { ...process.env, PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin` };
 }

@@ -1,8 +1,8 @@
 /**
- * The simulator's mixed workload on real nodes: plain writes (some at `w=1`), deletes, expiries, appends, failing conditions,
- * transactions and scripts on the same keys. The simulator's checker judges it (`only-later-writes-win.ts`).
+ * Runs the simulator's mixed workload on real nodes: blind writes (some at `w=1`), deletes, expiries, appends, conditional writes that
+ * fail, transactions and scripts, all on the same keys. The simulator's checker verifies the history (`only-later-writes-win.ts`).
  *
- * A lost write shows only until the next one hides it, so the load comes in waves, each with keys of its own.
+ * A lost write is detectable only until the key is overwritten. So the load is sent in waves, and each wave uses fresh keys.
  */
 
 import { Agent } from 'node:http';
@@ -23,9 +23,9 @@ import { RedisConnections } from './redis-connections.ts';
 const keysPerWave = 40;
 const waveEveryMs = 1_500;
 const waveMicros = 3_000_000;
-/** On a slow machine, further waves would only keep restarted nodes from catching up. */
+/** Maximum concurrent waves. On a slow machine, more would only prevent restarted nodes from catching up. */
 const wavesInFlightMax = 4;
-/** After an upgrade each wave also takes some keys that the earlier release has written. */
+/** The number of keys written by the earlier release that each wave reuses after an upgrade. */
 const formerKeysPerWave = 10;
 const giveUpAfterMs = 10_000;
 const settledReaders = 16;
@@ -37,14 +37,16 @@ export class MixedLoad {
   readonly #redis = new RedisConnections(giveUpAfterMs);
   readonly #client: MixedClient;
   readonly #keys: string[] = [];
-  /** Keys of requests whose coordinator had a clock that was far off. Their timestamps need not follow real time. */
+  /** Keys written through a coordinator whose clock was badly skewed. Their timestamps may not follow real-time order. */
   readonly #skewedKeys = new Set<string>();
   readonly #waves: Promise<void>;
-  /** When all nodes were seen at the latest compatibility level, from which on the guarantee for mixed writes applies. */
+  /**
+   * The time when all nodes were first seen at the latest compatibility level. The guarantee for mixed writes applies only after this time.
+   */
   #guaranteedFromMicros: number;
   #isOver = false;
 
-  /** Starts at once, with keys of the story's name. */
+  /** Starts the load immediately. `story`, the name of the fault scenario, is used as the key prefix. */
   constructor(cluster: FaultCluster, story: string, random: SimRandom) {
     this.#cluster = cluster;
     this.#nodes = random.fork('nodes');
@@ -81,7 +83,7 @@ export class MixedLoad {
     );
   }
 
-  /** Reads all keys, and judges the history. All hints must be delivered, and all replicas equal. */
+  /** Reads all keys and checks the history. Call it only after all hints have been delivered and all replicas have converged. */
   async judge(): Promise<readonly Violation[]> {
     const shares = Array.from({ length: settledReaders }, (_, reader) =>
       this.#keys.filter((_key, index) => index % settledReaders === reader),
@@ -89,7 +91,7 @@ export class MixedLoad {
     const unread = (await Promise.all(shares.map((keys) => readSettled(this.#client, keys)))).flat();
     this.#agent.destroy();
     this.#redis.close();
-    // Earlier levels may lose a plain write on a key with atomic updates.
+    // At earlier compatibility levels, a blind write may be lost if the key also gets atomic updates. So treat its outcome as unknown.
     const operations = this.#client.operations.map((operation): MixedOperation => {
       const isUncovered = isPlainWrite(operation) && operation.startMicros < this.#guaranteedFromMicros;
       return isUncovered && operation.outcome === 'acknowledged'
@@ -114,7 +116,7 @@ export class MixedLoad {
     ];
   }
 
-  /** All operations on a key, one a line. */
+  /** Describes all operations on a key, one per line. */
   historyOf(key: string): readonly string[] {
     const operations = this.#client.operations.filter((operation) => operation.key === key);
     return operations.map(
@@ -129,7 +131,7 @@ export class MixedLoad {
     while (!this.#isOver) {
       if (this.#guaranteedFromMicros === Infinity && this.#cluster.isUpgraded) {
         this.#guaranteedFromMicros = nowMicros();
-        // Only every second key, so that the others are read as the earlier release left them.
+        // Reuse only every second key, so that the final reads also cover keys that only the earlier release has written.
         formerKeys = this.#keys.filter((_, index) => index % 2 === 0);
       }
       const fresh = Array.from(
@@ -150,7 +152,7 @@ export class MixedLoad {
     await Promise.all(waves);
   }
 
-  /** `words` include the keys of the request. */
+  /** Sends a request to a random node. `words` must include the request's keys, so that they can be recorded in `#skewedKeys`. */
   async #atSomeNode<Answer>(
     words: readonly string[],
     send: (id: string) => Promise<Answer>,

@@ -1,12 +1,12 @@
 /**
- * Isolation for a program that breaks networks: namespaces of network, processes and mounts that end
- * with it, so that a fault never reaches the machine and nothing can be left behind, not even after SIGKILL.
+ * Runs a fault-injecting program in private network, PID and mount namespaces, which are destroyed when it exits. Faults therefore never
+ * affect the host, and nothing is left behind, even after SIGKILL.
  *
  *   program ── unshare ── the same program again, process 1 of the namespaces ── nodes
  *
- * When process 1 exits, the kernel kills all other processes of its namespace, and with them go interfaces, rules and
- * mounts. Process 1 exits when its standard input closes, that is, when the outer program has exited. Root needs
- * no more; others get a user namespace, where the machine allows that.
+ * When process 1 exits, the kernel kills all other processes of its namespace, and removes the interfaces, rules and mounts. Process 1
+ * exits when its standard input closes, that is, when the outer program has exited. Non-root users also need a user namespace, which some
+ * machines forbid.
  */
 
 import { spawn, spawnSync } from 'node:child_process';
@@ -15,14 +15,14 @@ import { existsSync } from 'node:fs';
 const insideVariable = 'MINI_DYNAMO_OWN_NETWORK';
 const namespaces = ['--net', '--pid', '--fork', '--kill-child=SIGKILL', '--mount', '--mount-proc'];
 
-/** The exit code that says: nothing was tested, standard output says why. */
+/** The exit code for a skipped run. The reason is printed to standard output. */
 export const skippedExitCode = 77;
 
 export function isInsideOwnNetwork(): boolean {
   return process.env[insideVariable] === '1';
 }
 
-/** Why this machine cannot give a program these namespaces; undefined when it can. */
+/** The reason why these namespaces cannot be created on this machine; undefined if they can. */
 export function ownNetworkProblem(): string | undefined {
   if (process.platform !== 'linux') return 'network namespaces are a thing of Linux';
   for (const tool of ['ip', 'nft', 'nsenter', 'unshare']) {
@@ -34,7 +34,7 @@ export function ownNetworkProblem(): string | undefined {
   return `network namespaces are not permitted here: ${why}`;
 }
 
-/** Tries everything that a fault network needs, in throwaway namespaces. */
+/** A shell script that probes, in throwaway namespaces, the kernel features that `FaultNetwork` needs. */
 const trialScript = [
   'set -e',
   'mount -t tmpfs tmpfs /run',
@@ -48,10 +48,10 @@ const trialScript = [
   'nft add rule inet trial input meta l4proto tcp reject with tcp reset',
 ].join('\n');
 
-/** Runs this very program again in its own namespaces, with its output; resolves to the exit code. */
+/** Re-executes this program in private namespaces, with inherited output. Resolves to its exit code. */
 export async function runInOwnNetwork(programArguments: readonly string[]): Promise<number> {
   const child = spawn('unshare', [...unshareArguments(), process.execPath, ...programArguments], {
-    // A pipe that closes when this process exits, for any reason.
+    // The child's stdin is a pipe, which closes when this process exits for any reason.
     stdio: ['pipe', 'inherit', 'inherit'],
     env: { ...process.env, [insideVariable]: '1' },
   });
@@ -64,7 +64,10 @@ export async function runInOwnNetwork(programArguments: readonly string[]): Prom
   });
 }
 
-/** Inside the namespaces: exits with the outer program. Process 1 gets only the signals that it handles. */
+/**
+ * Makes the process inside the namespaces exit when the outer program does. It needs signal handlers, since PID 1 ignores signals
+ * otherwise.
+ */
 export function endWithOutside(): void {
   process.stdin.on('end', () => process.exit(1)).resume();
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => process.exit(1));

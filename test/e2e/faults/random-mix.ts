@@ -1,8 +1,8 @@
 /**
- * Faults of all kinds in a random mix, drawn from a seed: network, node and clock faults at the same time.
+ * Injects a seeded random mix of concurrent network, node and clock faults.
  *
- * The seed decides which faults come, where, and how long each lasts; when packets meet them depends on the machine, so
- * a seed that failed is likely to fail again, not certain.
+ * The seed determines each fault's kind, target and duration. The timing of requests depends on the machine, so a failing seed is likely,
+ * but not certain, to fail again.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import { fakeClockLibrary } from './fake-clock.ts';
 import { smallClockOffsetMsMax, type FaultCluster } from './fault-cluster.ts';
 
-/** One fault: it lasts until `until` has passed, and then is reverted. */
+/** Injects one fault, typically for `lastsMs`, and resolves to a description of it. */
 type Fault = (cluster: FaultCluster, random: SimRandom, lastsMs: number) => Promise<string>;
 
 const hourMs = 3_600_000;
@@ -103,14 +103,14 @@ const clockFaults: readonly Fault[] = [
   },
 ];
 
-/** Injects faults for this long, and reports each one when it ends. The cluster stays in the state that the last faults left. */
+/** Injects faults for `seconds`, and reports each fault when it ends. Does not wait for the cluster to recover from the last faults. */
 export async function strikeAtRandom(
   cluster: FaultCluster,
   random: SimRandom,
   options: {
     readonly seconds: number;
     readonly onFault: (text: string) => void;
-    /** Runs after each fault of a node, while all nodes run. */
+    /** Called after each node fault, while all nodes are running. */
     readonly betweenNodeFaults?: () => Promise<void>;
   },
 ): Promise<void> {
@@ -138,7 +138,10 @@ export async function strikeAtRandom(
   await Promise.all(lanes);
 }
 
-/** One node of three, and up to two of five: then some keys have a single replica left, and hints acknowledge their writes. */
+/**
+ * Picks a random minority: one of three nodes, or up to two of five. With two nodes down, some keys have only one replica left, so their
+ * writes need hints to reach a quorum.
+ */
 function minorityOf({ ids }: FaultCluster, random: SimRandom): readonly string[] {
   const left = [...ids];
   const count = random.between(1, Math.max(1, (ids.length - 1) >>> 1));

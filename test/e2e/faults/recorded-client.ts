@@ -1,8 +1,8 @@
 /**
- * HTTP operations in the format of the simulator's checkers: request, times and outcome.
+ * An HTTP client that records each operation's request, times and outcome in the format of the simulator's checkers.
  *
- * Times are microseconds of this process's monotonic clock, the start rounded down and the end up. An uncertain outcome is *maybe*: only
- * `outcome: "not-applied"`, or no connection at all, means never.
+ * Times are microseconds on this process's monotonic clock. Start times are rounded down and end times up. A failed write is assumed to
+ * have possibly taken effect, unless the reply has `outcome: "not-applied"` or no connection was established.
  */
 
 import type { Agent } from 'node:http';
@@ -16,7 +16,7 @@ import type { History, Operation, ReadOperation, WriteOperation } from '../../..
 import { uniqueValue } from '../../../src/sim/clients/unique-value.ts';
 import { readOutcomeOf, writeOutcomeOf } from './recorded-outcome.ts';
 
-/** More than a node takes to answer; one that is paused exceeds it. */
+/** The request timeout. A running node replies well within it, but a paused node does not. */
 const giveUpAfterMs = 2_500;
 
 /** A node that operations are sent to. */
@@ -28,7 +28,7 @@ export interface RecordedNode {
 export class RecordedClient {
   readonly #history: History;
   readonly #agent: Agent;
-  /** How many replicas each request is to ask; as configured if undefined. */
+  /** The R or W quorum of each request; undefined to use the cluster's setting. */
   readonly #quorum: number | undefined;
 
   constructor(history: History, agent: Agent, quorum?: number) {

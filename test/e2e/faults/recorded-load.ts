@@ -1,7 +1,7 @@
 /**
- * Clients at work while faults strike: each keeps to one node, and puts, gets and deletes a few keys that all share.
+ * Clients that run while faults are injected. Each client uses one node, and puts, gets and deletes a small set of shared keys.
  *
- * Each client does one thing after the other, so that one that waits for a node that is cut off holds up nobody else.
+ * Each client issues its requests sequentially and independently, so a client that waits for an isolated node does not block the others.
  */
 
 import { Agent } from 'node:http';
@@ -16,15 +16,15 @@ import { RecordedClient, type RecordedNode } from './recorded-client.ts';
 const clientsPerNode = 2;
 const keyCount = 12;
 const valueBytesMin = 20;
-/** Large enough for a broken connection to interrupt a frame: they take forty packets. */
+/** The largest values span about forty packets, so a connection can break in the middle of a frame. */
 const valueBytesMax = 60_000;
 const putPerMillion = 450_000;
 const deletePerMillion = 100_000;
-/** How many writes name the version that their client saw last. */
+/** The fraction of writes that send the client's last seen version as their causal context. */
 const contextPerMillion = 500_000;
-/** Keeps three nodes and their clients at a small part of two cores, which leaves time for faults to be timely. */
+/** The mean pause between requests. It keeps three nodes and their clients well below two cores, so that faults are injected on time. */
 const pauseMs = 20;
-/** The pause of a client whose node is down. */
+/** The pause between requests while the client's node is down. */
 const pauseWhileDownMs = 50;
 
 export class RecordedLoad {
@@ -35,7 +35,7 @@ export class RecordedLoad {
   readonly #clients: readonly Promise<void>[];
   #stopped = false;
 
-  /** Starts at once, with keys of the story's name and the quorums that it asks for. */
+  /** Starts the clients immediately. `name` is the key prefix, and `quorum` overrides R and W for every request. */
   constructor(
     cluster: FaultCluster,
     { name, quorum }: { readonly name: string; readonly quorum?: number },
@@ -50,23 +50,23 @@ export class RecordedLoad {
     );
   }
 
-  /** Lets every client finish its current operation. */
+  /** Stops the clients, and waits for their current operations to finish. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await Promise.all(this.#clients);
   }
 
-  /** Closes the connections; nothing may be asked afterwards. */
+  /** Closes the connections. No requests may be sent afterwards. */
   close(): void {
     this.#agent.destroy();
   }
 
-  /** The id of the next operation: later ones start after now. */
+  /** The id of the next operation. Pass it to `outcomes` to count only operations that start from now on. */
   get mark(): number {
     return this.history.nextId;
   }
 
-  /** Counts the outcomes, by kind or code, of the operations on a node that started since a mark. */
+  /** Counts the outcomes of a node's operations, by kind and by error code. `since` is an earlier value of `mark`. */
   outcomes(id: string, since: number): ReadonlyMap<string, number> {
     const counts = new Map<string, number>();
     for (const operation of this.history.operations.slice(since - 1)) {

@@ -10,7 +10,7 @@ import type { NoAnswer } from '../../../src/sim/clients/history.ts';
 
 type Answer = NodeReply & { readonly kind: 'answered' };
 
-/** A write without a definite reply may have taken effect: it is `lost`. */
+/** The outcome of a write. Without a definite reply, the outcome is `lost`, meaning that the write may have taken effect. */
 export function writeOutcomeOf(reply: NodeReply): WriteOutcome | NoAnswer {
   if (reply.kind !== 'answered') return noAnswerOf(reply);
   const dot = dotOf(reply);

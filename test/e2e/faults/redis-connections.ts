@@ -1,4 +1,4 @@
-/** Redis connections that send no command twice, with replies in the form that `MixedCluster.redis` asks for. */
+/** A pool of Redis connections that never retries a command. Replies have the form that `MixedCluster.redis` requires. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -9,14 +9,14 @@ import { errorMessageOf } from '../../../src/core/errors.ts';
 
 export class RedisConnections {
   readonly #timeoutMs: number;
-  /** Connections without a request, by address. */
+  /** Idle connections, by address. */
   readonly #idle = new Map<string, Redis[]>();
 
   constructor(timeoutMs: number) {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Sends commands one after the other over one connection. Only the last one may have an effect. Never rejects. */
+  /** Sends commands in sequence on one connection, and resolves to the last reply. Only the last command may modify data. Never rejects. */
   async send(address: Address, commands: readonly (readonly string[])[]): Promise<unknown> {
     const idle = this.#idle.get(formatAddress(address)) ?? [];
     this.#idle.set(formatAddress(address), idle);
@@ -39,7 +39,7 @@ export class RedisConnections {
         idle.push(redis);
         return { error: error.message };
       }
-      // The connection may be in a transaction, or still get the reply.
+      // Discard the connection, since it may be inside a transaction or may still receive the reply.
       redis.disconnect();
       return { error: `${isSent ? 'UNKNOWN' : 'TRYAGAIN'} ${errorMessageOf(error)}` };
     }
@@ -49,7 +49,7 @@ export class RedisConnections {
     for (const redis of [...this.#idle.values()].flat()) redis.disconnect();
   }
 
-  /** A paused node accepts the connection, and then says nothing. */
+  /** Connects with a timeout, because a paused node accepts the TCP connection but never replies. */
   async #connect(redis: Redis): Promise<void> {
     const late = sleep(this.#timeoutMs, 'late', { ref: false });
     if ((await Promise.race([redis.connect(), late])) === 'late') throw new Error('no connection in time');
@@ -66,7 +66,7 @@ export class RedisConnections {
       disableClientInfo: true,
       commandTimeout: this.#timeoutMs,
     });
-    // The command that meets an error rejects too.
+    // Ignore error events, since the affected command also rejects.
     return redis.on('error', () => undefined);
   }
 }

@@ -1,4 +1,4 @@
-/** Upgrades the nodes one after the other while faults strike. */
+/** Performs a rolling upgrade while faults are injected. */
 
 import assert from 'node:assert/strict';
 
@@ -8,7 +8,10 @@ import { boundMs } from '../wait-bound.ts';
 import type { FaultCluster } from './fault-cluster.ts';
 import { strikeAtRandom } from './random-mix.ts';
 
-/** Takes about `seconds`. Resolves once the cluster has the latest compatibility level and an id; throws if it does not get there. */
+/**
+ * Upgrades all nodes over about `seconds`. Resolves once the cluster has the latest compatibility level and a cluster id, and throws if
+ * that takes too long.
+ */
 export async function upgradeUnderFaults(
   cluster: FaultCluster,
   random: SimRandom,
@@ -22,7 +25,7 @@ export async function upgradeUnderFaults(
       onFault(`${id} was upgraded`);
     }
   };
-  // The time after the last upgrade lets the compatibility level rise under faults too.
+  // Leave one extra interval after the last upgrade, so that the compatibility level also rises while faults are being injected.
   const stepEveryMs = (seconds * 1_000) / (cluster.ids.length + 1);
   const betweenNodeFaults = async (): Promise<void> => {
     const step = cluster.ids.length - left.length + 1;

@@ -1,6 +1,6 @@
 /**
- * Stories of one fault each, played on real nodes under load. A story says what clients must see while its fault
- * lasts; the guarantees are checked afterwards, for all stories alike (`verdict.ts`).
+ * Fault scenarios ("stories") that each inject one kind of fault into real nodes under load. A story asserts what clients must see during
+ * its fault. The guarantees common to all stories are checked afterwards (`verdict.ts`).
  */
 
 import assert from 'node:assert/strict';
@@ -15,11 +15,11 @@ export interface Story {
   readonly name: string;
   readonly title: string;
   readonly options?: FaultClusterOptions;
-  /** How many replicas each read and write asks; two of three by default. */
+  /** The R and W quorum of every request; two of three by default. */
   readonly quorum?: number;
-  /** Whether clients also mix plain writes and atomic updates on the same keys (`mixed-load.ts`). */
+  /** Whether clients also mix blind writes and atomic updates on the same keys (`mixed-load.ts`). */
   readonly mixesWrites?: boolean;
-  /** The guarantees that this story must violate, which shows that the checkers detect it. */
+  /** The guarantees that this story is expected to violate, to prove that the checkers detect such violations. */
   readonly breaks?: readonly string[];
   play(cluster: FaultCluster, load: RecordedLoad): Promise<void>;
 }
@@ -37,7 +37,7 @@ const partition: Story = {
     const since = load.mark;
     await sleep(outlastMs);
     await expectStored(cluster, load, since, ['n1', 'n2']);
-    // Its clients wait for the timeout of each request.
+    // Requests to the isolated node fail only after the request timeout, so wait for the failures.
     const isRefusing = (): boolean =>
       ['unknown', 'unavailable'].every((kind) => load.outcomes('n3', since).has(kind));
     await waitUntil(() => Promise.resolve(isRefusing()), { boundMs });

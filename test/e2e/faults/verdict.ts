@@ -1,6 +1,5 @@
 /**
- * Judges real nodes by the simulator's checkers: when the faults are over and cleared, every key is
- * read, and the whole history is judged.
+ * Checks a run on real nodes with the simulator's checkers. Once all faults are cleared, it reads every key and verifies the whole history.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -50,7 +49,7 @@ const localSchema = z.discriminatedUnion('found', [
 export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<readonly Violation[]> {
   const { history } = load;
   await cluster.mend();
-  // A write whose replica does not answer leaves its hint by then.
+  // Wait one request timeout, so that every write to an unresponsive replica has stored its hint.
   await sleep(timing.requestTimeoutMs);
   const isDrained = async (): Promise<boolean> => (await hintsOf(cluster)).length === 0;
   await waitUntil(isDrained, { boundMs });
@@ -78,7 +77,7 @@ export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<
   ];
 }
 
-/** Waits until anti-entropy finds all replicas in sync; a node for which it does not violates a guarantee. */
+/** Waits until anti-entropy reports all replicas in sync. Returns a violation for each node that is still out of sync at the timeout. */
 export async function awaitEqualReplicas(cluster: FaultCluster): Promise<readonly Violation[]> {
   let differing: readonly string[] = [];
   const areEqual = async (): Promise<boolean> => {
@@ -93,7 +92,7 @@ export async function awaitEqualReplicas(cluster: FaultCluster): Promise<readonl
   );
 }
 
-/** Reads until the node serves it, which may take a busy machine more than one request. */
+/** Retries a read until the node serves it. On a busy machine, the first attempts may fail. */
 async function servedRead(load: RecordedLoad, node: RecordedNode, key: string): Promise<ReadOperation> {
   let read = await load.client.get(node, key);
   const isServed = async (): Promise<boolean> => {
@@ -105,7 +104,7 @@ async function servedRead(load: RecordedLoad, node: RecordedNode, key: string): 
   return read;
 }
 
-/** The nodes that still keep hints. */
+/** The nodes that still have undelivered hints. */
 async function hintsOf(cluster: FaultCluster): Promise<readonly HintsOfNode[]> {
   const nodes = await Promise.all(
     cluster.ids.map(async (id) => {
@@ -121,7 +120,7 @@ async function hintsOf(cluster: FaultCluster): Promise<readonly HintsOfNode[]> {
   return nodes.filter(({ hints }) => hints.some(({ count }) => count > 0));
 }
 
-/** Reads every key from all its replicas, which repairs them. Returns each replica's record once they agree, or after the last attempt. */
+/** Reads every key from all its replicas, to trigger read repair. Returns each replica's record once they agree, or at the timeout. */
 async function convergedCopies(cluster: FaultCluster, load: RecordedLoad): Promise<readonly CopiesOfKey[]> {
   const { n } = cluster.local.settings.config.quorum;
   await Promise.all(load.keys.map((key) => load.client.get(cluster.node('n1'), key, n)));

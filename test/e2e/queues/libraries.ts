@@ -1,12 +1,12 @@
 /**
- * One process of a program that uses a queue library, or one for messages, as it comes from npm:
+ * A worker or producer process that uses an unmodified job queue or pub/sub library from npm:
  *
  *   node libraries.ts <library> work <port>       does the jobs that it gets from this node
  *   node libraries.ts <library> add <port> …      adds the jobs whose numbers it reads, at these nodes in turn
  *   node libraries.ts <library> left <port>       prints how many jobs are not done, by their state
  *
- * It prints events as lines, such as `began 7 1766318400000`: the job, and when. Errors go to stderr. Locks of jobs are
- * short, so that those of a lost worker begin again soon.
+ * It prints one line per event, with the job number and a timestamp, such as `began 7 1766318400000`. Errors go to stderr. Job locks expire
+ * quickly, so that the jobs of a crashed worker are retried soon.
  */
 
 import { createInterface } from 'node:readline';
@@ -21,10 +21,10 @@ import { Redis } from 'ioredis';
 import { openChat } from '../chat-server.ts';
 
 interface Library {
-  /** Adds a job. The same job may be sent again if it rejects. */
+  /** Returns a function that adds a job. If that function rejects, the caller may retry the same job. */
   readonly add: (port: number) => (job: number) => Promise<unknown>;
   readonly work: (port: number) => unknown;
-  /** Absent for messages, which nobody keeps. */
+  /** Counts the unfinished jobs in each state. Absent for pub/sub libraries, which do not store messages. */
   readonly left?: (port: number) => Promise<object>;
 }
 
@@ -33,9 +33,9 @@ const name = 'mails';
 const lockMs = 5_000;
 const jobMs = 20;
 const workersAtOnce = 4;
-/** Above the default of one, since a node may be hit several times during the same job. */
+/** How often a job may stall. It is above the default of one, since several faults may interrupt the same job. */
 const stallsMax = 100;
-/** A node that is cut off refuses to record a job's completion, which these libraries treat as a failed job. */
+/** Maximum attempts per job. An isolated node refuses to record a job's completion, and the libraries then treat the job as failed. */
 const attempts = 100;
 const complain = (error: unknown): void => console.error(String(error));
 
@@ -43,7 +43,7 @@ function tell(event: string, job: unknown): void {
   console.log(event, job, Date.now());
 }
 
-/** The content of a job. Some libraries take a bare 0 for none. */
+/** A job's payload. The number is wrapped in an object, because some libraries treat a bare 0 as no payload. */
 interface Mail {
   readonly job: number;
 }
@@ -143,7 +143,7 @@ const libraries: Readonly<Record<string, Library>> = {
   },
 };
 
-// Bee-Queue leaves promises that nobody awaits, and recovers automatically.
+// Bee-Queue causes unhandled rejections during faults, but recovers by itself.
 process.on('unhandledRejection', complain);
 
 const [libraryName = '', role, ...ports] = process.argv.slice(2);

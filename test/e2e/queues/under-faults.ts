@@ -1,13 +1,12 @@
 /**
- * Queue libraries, unmodified, while nodes are killed, paused and cut off:
+ * Tests unmodified queue libraries while nodes are killed, paused and partitioned. With no arguments, it tests all the npm libraries.
  *
  *   node test/e2e/queues/under-faults.ts bullmq bull        one after the other; without names all from npm
  *   node test/e2e/queues/under-faults.ts --python venv/bin/python celery rq
  *
- * A worker at each of three nodes, in its own process, does jobs that are added at all nodes meanwhile. Every job that was
- * added must be done, none may begin again once its worker knows that it is completed, and none may wait longer than the
- * timeouts of the library and a fault together. Pub/sub messages have other rules: none may come twice, and while all nodes are well
- * each must reach everybody.
+ * Each of three nodes has a worker process, and jobs are added continuously through all nodes. Every added job must be processed. No job
+ * may start again after its worker has seen it complete. No job may wait longer than the library's timeouts plus the duration of a fault.
+ * For pub/sub, no message may be delivered twice, and every message sent while all nodes are healthy must reach every subscriber.
  */
 
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -37,15 +36,17 @@ const faultMs = 3_000;
 /** The pause between two faults; clients reconnect during its first part. */
 const restMs = 6_000;
 const settledMs = 4_000;
-/** Two timeouts of the libraries, a fault, and a busy machine. `rq` reassigns a job that was missing for a minute. */
+/**
+ * The longest a job may wait. It allows for two library timeouts, one fault, and a busy machine. `rq` reassigns a job only after a minute.
+ */
 const waitMsMaxOf = (name: string): number => (name === 'rq' ? 120_000 : 30_000);
 
-/** What is known of a job, in wall milliseconds. */
+/** The observed events of a job. Times are wall-clock milliseconds. */
 interface Job {
   addedMs?: number;
-  /** The job was added again because the first attempt had no reply and no result. So the library may have it twice. */
+  /** Whether the job was added again because the first attempt may have failed. If so, the library may legitimately run it twice. */
   isDoubtful?: boolean;
-  /** The job had no result when the queue was empty. */
+  /** Whether the job still had no result after the queue had drained. */
   wasMissed?: boolean;
   readonly began: { readonly worker: string; readonly ms: number }[];
   completedMs?: number;
@@ -79,7 +80,7 @@ class Run {
     return child;
   }
 
-  /** Starts the worker of a node, and again if it exits, as any supervisor does. */
+  /** Starts a node's worker, and restarts it if it exits, as a process supervisor would. */
   #work(node: string): void {
     const child = this.#start('work', [node]);
     this.#listen(child, node);
@@ -127,7 +128,7 @@ class Run {
     return (await this.left()) === '';
   }
 
-  /** The jobs that are not done, by their state, such as `2 waiting`. */
+  /** Describes the unfinished jobs by state, such as `2 waiting`; empty if there are none. */
   async left(): Promise<string> {
     const child = this.#start('left', ['n1']);
     const answer = child.stdout === null ? '' : await text(child.stdout);
@@ -144,7 +145,7 @@ class Run {
   }
 }
 
-/** Each node is killed, paused and cut off once in a round, under load. */
+/** Injects the faults. In each round, every node is killed, paused and partitioned once. */
 async function strike(cluster: TestCluster, run: Run): Promise<void> {
   const rest = async (): Promise<void> => {
     await sleep(settledMs);
@@ -190,7 +191,7 @@ async function strike(cluster: TestCluster, run: Run): Promise<void> {
 
 function judgeJobs({ jobs }: Run, left: string, waitMsMax: number): string[] {
   const problems = left === '' ? [] : [`not all jobs are done: ${left}`];
-  // A busy machine makes many of these.
+  // Long waits are listed last, because a busy machine causes many of them and they would hide other problems.
   const waits: string[] = [];
   for (const [number, job] of jobs.entries()) {
     const { addedMs, began, completedMs = Infinity, completedBy, isDoubtful = false } = job;
