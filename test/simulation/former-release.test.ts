@@ -35,7 +35,8 @@ for (const release of supportedReleases) {
 
     for (const scenario of scenarios) {
       test(`the guarantees of ${scenario} hold during an upgrade`, async () => {
-        const paths = scenario === 'group-transfers' ? consensusPaths(nodes) : [];
+        const paths =
+          { 'group-transfers': consensusPaths(nodes), 'mixed-writes': ['mixed.transaction'] }[scenario] ?? [];
         await playMixedSeeds(nodes, {
           planOf: (seed) => upgradePlan(seed, scenario),
           paths,

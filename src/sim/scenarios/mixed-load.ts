@@ -49,13 +49,10 @@ export class MixedLoad {
 
   /** Set `membersChange` if the scenario adds nodes, or removes nodes along with their data. */
   constructor(stage: Stage, { membersChange = false }: { readonly membersChange?: boolean } = {}) {
-    const { world, plan } = stage;
+    const { plan } = stage;
     this.#stage = stage;
     this.client = new MixedClient(connect(stage, { membersChange }));
-    // Disable the workload if some nodes run another release. The guarantee under test requires the latest compatibility level (protocol
-    // and format version), which a mixed-release cluster cannot reach.
-    const count = world.otherRelease === undefined ? plan.mixedKeys : 0;
-    this.keys = Array.from({ length: count }, (_, index) => keyName(index));
+    this.keys = Array.from({ length: plan.mixedKeys }, (_, index) => keyName(index));
   }
 
   /**

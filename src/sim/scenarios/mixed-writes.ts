@@ -10,6 +10,7 @@
 
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { locksExclude } from '../checkers/locks-exclude.ts';
+import type { RequestName } from '../clients/mixed-client.ts';
 import { contendForLocks } from '../clients/mixed-workload.ts';
 import { nameGroup } from '../clients/name-group.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -107,14 +108,17 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
  * Completes the rolling upgrade, because the guarantee under test needs the latest compatibility level (protocol and format version). Half
  * of the keys are written before the upgrade, so that they are stored in older formats.
  */
-async function upgrade({ cluster }: Stage, { client, keys }: MixedLoad): Promise<string[]> {
+async function upgrade({ world, cluster }: Stage, { client, keys }: MixedLoad): Promise<string[]> {
   const tagged = new TextEncoder().encode('{0}');
   const isUpgraded = (): boolean =>
     cluster.nodes.every(
       ({ api }) => api?.members.record.level === latestLevel && api.groupOf(tagged) !== undefined,
     );
   const early = isUpgraded() ? [] : keys.slice(0, keys.length / 2);
-  await Promise.all(early.map((key, index) => client.send({ name: index % 4 < 2 ? 'set' : 'append', key })));
+  // The simulator's Redis frontend cannot run on a node of another release. `set-w1` calls the node directly.
+  const nameOf = (index: number): RequestName =>
+    world.otherRelease !== undefined ? 'set-w1' : index % 4 < 2 ? 'set' : 'append';
+  await Promise.all(early.map((key, index) => client.send({ name: nameOf(index), key })));
   const troubles = [...(await cluster.whenUpgraded(upgradedWithinMicros))];
   if (!(await cluster.waitUntil(isUpgraded, upgradedWithinMicros)))
     troubles.push('key groups were not enabled in time');
