@@ -208,7 +208,7 @@ export function peerTlsFor(
   if (ca === undefined && cert === undefined && key === undefined) return undefined;
   if (ca === undefined || cert === undefined || key === undefined) {
     throw new UsageFailure(
-      'Give all of --peer-ca, --peer-cert and --peer-key, or none: ' + 'peer connections use mutual TLS.',
+      'Give all of --peer-ca, --peer-cert and --peer-key, or none: peer connections use mutual TLS.',
     );
   }
   return ofNode({ ca, cert, key, mode: inFile?.mode ?? 'required' }, node);

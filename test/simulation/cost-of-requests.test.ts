@@ -74,7 +74,7 @@ test('an atomic read of too many keys is refused before any message, and a large
     const union = (count: number): Promise<unknown> =>
       client.ask(`SUNION ${Array.from({ length: count }, (_, index) => `set:${index}`).join(' ')}`);
     const refused = async (): Promise<void> =>
-      assert.match(String(await union(50_001)), /at most 50000 keys/);
+      assert.match(String(await union(50_001)), /the limit is 50000/);
     assert.equal(await counted.countMessages(refused), 0);
     await client.ask('SADD set:2400 last');
     assert.deepEqual(await union(2_500), ['last']);

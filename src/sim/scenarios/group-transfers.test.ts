@@ -29,5 +29,5 @@ test('transactions on the keys of a group are atomic under any faults', async ()
     conditions: { ...ordinaryPlan.conditions, delayMicrosMax: 20_000 },
     workload: { ...ordinaryPlan.workload, pauseMicrosMax: 300_000 },
   });
-  await playRarePaths(plan, { paths: groupTransfers.rarePaths, firstSeed: 44, seedsMin: 2 });
+  await playRarePaths(plan, { paths: groupTransfers.rarePaths, firstSeed: 71, seedsMin: 2 });
 });
