@@ -12,11 +12,11 @@
  *  24       body, which depends on the kind
  *
  *   ping (1)      u48 number of entries in the sender's log · optional sum · then, optionally, at compatibility level 5 or higher:
- *                 u8 1 if the sum is only a placeholder · for each node to probe (rumour): u8 length · node id
+ *                 u8 1 if the sender has no sum, and sent an empty one as padding · for each node to probe (rumour): u8 length · node id
  *   pong (129)    optional sum · optional condition (only after a sum)
  *   sum           Merkle hash of the partitions that both nodes own: u32 high · u32 low · u32 count
- *   condition     u48 sender's system time in ms · u8 flags: 1 `vouches`, 2 `takesRecords`, 4 the sum is only a
- *                 placeholder, 8 `takesMessages`, 16 `isNew`, 32 `isMovingHomes`, 64 `lacksRegion`, 128 `hasSlowDisk`
+ *   condition     the sender's status: u48 system time in ms · u8 flags: 1 `vouches`, 2 `takesRecords`, 4 the sum is only
+ *                 padding, 8 `takesMessages`, 16 `isNew`, 32 `isMovingHomes`, 64 `lacksRegion`, 128 `hasSlowDisk`
  *                 (a node ignores flags that it doesn't know) · u32 its epoch · u32 partitions to fetch ·
  *                 u32 records to hand over · optionally `lag` or, from level 5, `parts` (told apart by their length)
  *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions

@@ -70,7 +70,8 @@ export function owningMembers(placement: PlacementTable): readonly NodeId[] {
 /** Fallback lists are cached only if partitions × members is at most this number, to save memory. */
 const fallbacksKeptMax = 1 << 20;
 /**
- * A member's rank in a partition is `hash * ranksPerHash + member index`, so ranks are distinct. This value must exceed every member index.
+ * A member's rank in a partition is `hash * ranksPerHash + member index`, so ranks are distinct.
+ * `ranksPerHash` must exceed every member index.
  */
 const ranksPerHash = 1 << 16;
 

@@ -161,7 +161,7 @@ export class RegionRequests implements RegionsApi {
   #taken(regions: Regions, wanted: ReadonlyMap<string, string>): ReturnType<typeof takenByForce> {
     const heard = this.#options.peers.status().find(({ up }) => up.length > 0);
     if (heard !== undefined) {
-      const message = `${heard.name} is reachable: move the keys from that region instead, which loses no writes. If that fails, stop its nodes before forcing a failover`;
+      const message = `${heard.name} is reachable: run the command on a node of that region, without --accept-loss, so that no writes are lost. If that fails, stop its nodes before forcing a failover`;
       throw badRequest(message);
     }
     const { membership, isUp, conditionOf } = this.#options;

@@ -61,7 +61,8 @@ function verdictOfCopies({ level, newest, nodes, hints }: WhyFields): string {
         return `${node.id} ${node.failure === null ? 'has no copy' : `can't read its copy (${node.failure})`}.`;
       if (node.state !== 'answered') {
         const hint = isHinted ? way : 'no hint is stored for it';
-        return `${node.id} is ${node.state} (${node.message}); ${hint}.`;
+        const state = node.state === 'refused' ? 'refused the request' : `is ${node.state}`;
+        return `${node.id} ${state} (${node.message}); ${hint}.`;
       }
       if (node.failure !== null)
         return `${node.id} can't read its copy (${node.failure}); the other replicas will repair it.`;
