@@ -33,7 +33,7 @@ export function collectionsMarkdown({ long, short, loads }: CollectionResults): 
     return `| ${names} | ${figures} | ${median} (${min} to ${max}) |\n`;
   });
   return (
-    `| command | a second with ${longText} entries | with ${shortText} | ratio of runs of one round |\n` +
+    `| command | per second, ${longText} entries | per second, ${shortText} entries | large ÷ small, within each round |\n` +
     `|---|---|---|---|\n${rows.join('')}`
   );
 }

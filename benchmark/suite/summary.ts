@@ -69,7 +69,7 @@ export function summaryOf(results: Results): readonly SummaryTable[] {
       ],
       rows,
     },
-    { columns: ['operations a second, ratio of runs of the same round', 'PUT', 'GET'], rows: ratios },
+    { columns: ['throughput ratio, within each round', 'PUT', 'GET'], rows: ratios },
     countersOf(results),
     jobsOf(results),
   ].filter((table) => table.rows.length > 0);
@@ -108,7 +108,7 @@ function jobsOf({ servers, sections }: Results): SummaryTable {
     ];
     return [{ server: id, name, cells }];
   });
-  return { columns: ['BullMQ, a worker at each node', 'jobs a second', 'CPU ms a job'], rows };
+  return { columns: ['BullMQ, one worker per node', 'jobs per second', 'CPU ms per job'], rows };
 }
 
 /** Describes the measurement conditions: date, machine, commit, and the CPU load from other programs. */
@@ -129,12 +129,12 @@ const disturbedCores = 0.25;
 
 function disturbanceOf(points: readonly Point[]): string {
   const spread = spreadOf(points.flatMap(({ runs }) => runs.map(({ neighbourCores }) => neighbourCores)));
-  if (spread === undefined) return 'What else the machine did meanwhile is not known.';
-  const used = `Other programs used ${numberText(spread.median)} cores meanwhile (median of the runs; at most ${numberText(spread.max)})`;
+  if (spread === undefined) return 'The background CPU load is unknown.';
+  const used = `Background CPU load from other programs had a median of ${numberText(spread.median)} cores and a maximum of ${numberText(spread.max)}`;
   if (spread.median < disturbedCores) return `${used}.`;
   return (
-    `${used}: what a server does a second is less than it would be on a machine of its own, and an operation costs more CPU. ` +
-    'Servers of several processes suffer more of it than those of one.'
+    `${used}: throughput is therefore lower than on a dedicated machine, and an operation costs more CPU. ` +
+    'Multi-process servers are affected more than single-process servers.'
   );
 }
 

@@ -19,7 +19,7 @@ const goingLive = new URL('../../docs/operations/production.md', import.meta.url
 const folder = new URL('../../benchmark/report/', import.meta.url);
 const report = new URL('index.html', folder);
 const tables = /(<!-- summary: .* -->\n\n)([^]*?)(\n<!-- end of summary -->)/;
-const collectionsTable = /\| command \| a second with [^]*?\n(?=\n)/;
+const collectionsTable = /\| command \| per second, [^]*?\n(?=\n)/;
 const reportBytesMax = 1024 * 1024;
 
 const results = readResults(new URL('results.json', folder).pathname);

@@ -74,7 +74,7 @@ const workloadAxis = {
   of: (point: Point) => workloadLetters.indexOf(point.operation as WorkloadName),
 };
 const rateAxis = {
-  title: 'operations a second',
+  title: 'operations per second',
   of: (point: Point) => point.runs[0]?.offeredPerSecond ?? 0,
 };
 
@@ -133,8 +133,8 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
       'Share 0 is the closed loop that the shares are of. The last column says how late the load generator itself was: less than that is not told apart.',
     axis: { title: 'share of capacity', text: numberText },
     charts: [
-      { ...lines, title: 'p50 in ms, by operations a second', shows: isOpen, y: p50, x: rateAxis },
-      { ...lines, title: 'p99 in ms, by operations a second', shows: isOpen, y: p99, x: rateAxis },
+      { ...lines, title: 'p50 in ms, by operations per second', shows: isOpen, y: p50, x: rateAxis },
+      { ...lines, title: 'p99 in ms, by operations per second', shows: isOpen, y: p99, x: rateAxis },
     ],
     columns: [
       { title: 'offered/s', figure: (run) => run.offeredPerSecond ?? null },
@@ -150,7 +150,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     text: 'Writes alone and reads alone, one request at a time on each connection. Latencies are those of a closed loop.',
     axis: { title: 'connections', text: shortText },
     charts: [
-      ...putAndGet('operations a second', { y: perSecond, ...lines }),
+      ...putAndGet('operations per second', { y: perSecond, ...lines }),
       ...putAndGet('p99 in ms (closed loop)', { y: p99, ...lines }),
       ...putAndGet('CPU ms of all server processes per 1,000', { y: serverCpu, ...lines }),
     ],
@@ -160,7 +160,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     title: 'Favourite keys',
     text: 'The same load with keys drawn evenly, and by Zipf’s law with the skew of YCSB (0.99).',
     axis: { title: 'keys', text: (value) => (value === 0 ? 'uniform' : 'Zipf 0.99') },
-    charts: putAndGet('operations a second', { y: perSecond, ...bars }),
+    charts: putAndGet('operations per second', { y: perSecond, ...bars }),
     columns: [throughput, ...closedTail, cpu, neighbours],
   },
   sizes: {
@@ -168,7 +168,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     text: 'Sixteen connections. Bytes to disk count whole pages, as the disk does. Where a value takes longer than a run, all requests that were begun count.',
     axis: { title: 'bytes of a value', text: bytesText },
     charts: [
-      ...putAndGet('operations a second', { y: perSecond, ...lines }),
+      ...putAndGet('operations per second', { y: perSecond, ...lines }),
       ...putAndGet('MiB a second', { y: mebibytes, ...lines }),
     ],
     columns: [throughput, { title: 'MiB/s', figure: mebibytes }, ...closedTail, ...costs, neighbours],
@@ -177,7 +177,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     title: 'Pipelined requests',
     text: 'The Redis protocol with several requests under way on each connection.',
     axis: { title: 'requests under way on each connection', text: shortText },
-    charts: putAndGet('operations a second', { y: perSecond, ...lines }),
+    charts: putAndGet('operations per second', { y: perSecond, ...lines }),
     columns: [throughput, ...closedTail, ...costs, neighbours],
   },
   keys: {
@@ -194,7 +194,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
         y: residentPerKey,
       },
       { title: 'GET: p99 in ms (closed loop)', shows: does('GET'), y: p99, ...lines },
-      ...putAndGet('operations a second', { y: perSecond, ...lines }),
+      ...putAndGet('operations per second', { y: perSecond, ...lines }),
     ],
     columns: [
       throughput,
@@ -213,7 +213,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
       'is a store without replicas.',
     axis: { title: 'nodes', text: shortText },
     charts: [
-      ...putAndGet('operations a second', { y: perSecond, yKind: 'linear', mark: 'line' }),
+      ...putAndGet('operations per second', { y: perSecond, yKind: 'linear', mark: 'line' }),
       ...putAndGet('CPU ms of all nodes per 1,000', { y: serverCpu, yKind: 'linear', mark: 'line' }),
     ],
     columns: [throughput, ...closedTail, ...costs, neighbours],
@@ -226,7 +226,7 @@ export const views: Readonly<Record<SectionName, SectionView>> = {
     axis: { title: 'keys', text: shortText },
     charts: ['SET', 'INCR'].map((command) => ({
       ...bars,
-      title: `${command}: operations a second`,
+      title: `${command}: operations per second`,
       shows: does(command),
       y: perSecond,
     })),
