@@ -289,8 +289,8 @@ export interface NodeApi {
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void;
 
   /**
-   * The number of watched keys. After its last watch is cancelled, a key is still counted until its replicas have replied to the pending
-   * polls.
+   * The number of watched keys. A watch long-polls the key's replicas, so after a key's last watch is cancelled, the key is counted until
+   * those polls return.
    */
   watchedKeys(): number;
 
@@ -334,7 +334,8 @@ export interface NodeApi {
    */
   scan(request: ScanRequest): Promise<ScanOutcome>;
   /**
-   * Lists the top-level key prefixes in the cluster, with estimated key counts. Only the records of key groups have to be read from disk.
+   * Lists the top-level key prefixes in the cluster, with estimated key counts. The counts come from in-memory indexes, except for keys in
+   * key groups, whose records are read from disk.
    */
   branches(): Promise<BranchList>;
 

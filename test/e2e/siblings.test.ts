@@ -104,7 +104,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
   // A command changes the list while clients continue, and then that node is admitted and adopts the list.
   const load = writeOn(cluster, ['n1', 'n2']);
   const changed = await run('settings', '--siblings', '["cart/","notes/"]');
-  const agreed = 'as set cluster-wide, which overrides the nodes files.';
+  const agreed = 'according to the cluster-wide setting, which overrides the nodes files.';
   assert.equal(changed.stdout.trim(), `Keys under cart/, notes/ keep siblings, ${agreed}`, changed.stderr);
   assert.match(changed.stderr, /^Keys under profile\/ have one value again/);
   await Promise.all([run('put', 'notes/1', 'a', '--node', 'n1'), run('put', 'notes/1', 'b', '--node', 'n2')]);

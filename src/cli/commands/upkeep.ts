@@ -1,8 +1,8 @@
 /**
  * The maintenance commands. Each runs a long job on the nodes, and exits with code 1 if the job does not complete.
  *
- * - `repair` runs anti-entropy immediately and in both directions, even between replicas that are believed to be in sync. A node fetches
- *   only the records that it is missing, so the command runs on every node, one at a time.
+ * - `repair` runs anti-entropy immediately, even between replicas that are believed to be in sync. A node and each of its peers fetch
+ *   missing records from each other. The peers are not compared with one another, so the command runs on every node, one at a time.
  * - `scrub` reads and verifies all records, and replaces corrupt records with copies from other replicas.
  * - `compact` reclaims the disk space of superseded and purged versions.
  */

@@ -72,7 +72,7 @@ test('a region that is in its initial sync, unreachable or configured differentl
   const away = { ...us, up: [], silent_ms: 70_000 };
   assert.equal(
     stateOf(page('eu', 'eu', away)),
-    '0 of 3    follows eu, unreachable for 1m 10s: tombstones are kept until it is back',
+    '0 of 3    unreachable for 1m 10s (follows eu); tombstones are kept until it reconnects',
   );
   const early = { ...us, lag_ms: 7_200_000, lag_partitions: 9, clock_ahead_ms: -7_190_000 };
   assert.match(

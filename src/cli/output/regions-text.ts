@@ -29,7 +29,7 @@ function stateOf(told: RegionsPage['others'], here: string, home: string | null)
   const role = isHome ? 'accepts the writes' : `follows ${home}`;
   if (told.every(({ up }) => up.length === 0)) {
     const since = silentMs === Infinity ? 'not reached yet' : `unreachable for ${formatDuration(silentMs)}`;
-    return `${role}, ${since}: tombstones are kept until it is back`;
+    return `${since} (${role}); tombstones are kept until it reconnects`;
   }
   if (problem !== undefined) return `${role}; replication is blocked: ${problem}`;
   const ages = told.flatMap((each) => (isHome ? each.behind_ms : each.lag_ms) ?? []);

@@ -22,7 +22,7 @@ function pageOf(
 
 test('settings are shown with their source, and members shows only the cluster-wide settings', () => {
   assert.equal(settingsText(cart), 'Keys under cart/ keep siblings, as set in the nodes files.');
-  const agreed = 'as set cluster-wide, which overrides the nodes files.';
+  const agreed = 'according to the cluster-wide setting, which overrides the nodes files.';
   assert.equal(settingsText(both), `Keys under cart/, profile/ (Redis: newest) keep siblings, ${agreed}`);
   assert.equal(settingsText(none), `No keys keep siblings, ${agreed}`);
   assert.deepEqual([agreedSettingsText(cart), agreedSettingsText(none)], ['', settingsText(none)]);

@@ -44,7 +44,7 @@ export function cachesText({ caches }: Pick<AnswerTo<'GET /debug/persist'>, 'cac
     .join('\n');
 }
 
-const agreedText = 'as set cluster-wide, which overrides the nodes files';
+const agreedText = 'according to the cluster-wide setting, which overrides the nodes files';
 
 function isAgreed({ settings_agreed: agreed }: ClusterSettingsPage): boolean {
   return agreed.includes('siblings');

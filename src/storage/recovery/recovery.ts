@@ -36,7 +36,7 @@ export interface RecoveryOptions {
   readonly checksum: Checksum;
   readonly partitions: number;
   readonly quarantine: Quarantine;
-  /** Recovery needs the caches, because each index slot records the cache to which its key belongs. */
+  /** The key prefixes that are configured for eviction. Recovery needs them, because each index slot records its key's prefix. */
   readonly caches?: StoreCaches;
 }
 
