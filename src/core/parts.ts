@@ -23,7 +23,7 @@ export function afterParts<Result, Next>(
 }
 
 /**
- * This function is declared at top level, because a nested generator function would be created anew on each call. V8 would give each such
+ * This function is declared at top level, because a nested generator function would be recreated on each call. V8 would give each such
  * function its own hidden class, which keeps the call's variables alive until the next full garbage collection. A getter in an object
  * literal has the same effect.
  */
