@@ -13,7 +13,7 @@
 export const firstLevel = 1;
 
 /** The latest level that this release supports. */
-export const latestLevel = 5;
+export const latestLevel = 6;
 
 /** The minimum compatibility level for each feature that earlier releases do not support. */
 export const levelFor = {
@@ -59,4 +59,8 @@ export const levelFor = {
   cacheTotals: 5,
   /** Fields of a Redis hash can expire individually. */
   fieldExpiries: 5,
+  /** Compaction drops the value of an expired version, and keeps the version itself. */
+  strippedValues: 6,
+  /** The version history of a contended key is longer. */
+  longHistories: 6,
 } as const;

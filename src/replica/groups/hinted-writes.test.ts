@@ -17,7 +17,7 @@ import { crc32 } from '../../core/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import { encodeRecord, readsAsDeleted } from '../../core/record/record.ts';
-import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { changeTo, type Change } from '../requests/change-request.ts';
@@ -106,7 +106,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       assert.equal(await key.settled(), 'new');
     }));
 
-  for (const level of [latestLevel - 1, latestLevel]) {
+  for (const level of [levelFor.lateWrites - 1, latestLevel]) {
     const options = { foundingLevel: level, upgrade: 'manual' } as const;
     for (const neighbours of [0, 1]) {
       test(`wins over a moved value that has expired in a group with ${neighbours} other keys, at level ${level}`, () =>

@@ -7,7 +7,7 @@ import { limits } from '../../core/limits.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import { Fingerprints, tokenList, tokenWords } from '../../core/record/fingerprint.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
-import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { decodeMessage, encodeReply, encodeRequest } from '../../protocol/message-codec.ts';
 import type { HeldRecords, RefusedRecord, Reply, Request } from '../../protocol/messages.ts';
 import { BatchedCalls } from './batched-calls.ts';
@@ -89,7 +89,7 @@ test('each caller gets the reply that its own message would have got, in time or
   fc.assert(
     fc.property(
       someCalls,
-      fc.constantFrom(latestLevel - 1, latestLevel),
+      fc.constantFrom(levelFor.mixedReads - 1, latestLevel),
       failures,
       (wanted, level, failure) => {
         const { calls, sent } = callsAt(level, failure);

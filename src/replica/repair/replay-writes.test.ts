@@ -16,7 +16,7 @@ import {
 import { crc32 } from '../../core/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { tokenOf } from '../../core/ring/token.ts';
-import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
 
 function play(
   options: StageOptions,
@@ -29,7 +29,7 @@ function plainWrite({ key }: SplitReplicas, wallMs: number): StoredRecord {
   return encodeRecord({ key, dot: { wallMs, counter: 0, actor: 'n9.x' }, value: bytes('new') }, crc32);
 }
 
-const previousLevel = { foundingLevel: latestLevel - 1, upgrade: 'manual' } as const;
+const previousLevel = { foundingLevel: levelFor.lateWrites - 1, upgrade: 'manual' } as const;
 
 for (const [name, options] of [
   ['five nodes', {}],

@@ -26,7 +26,8 @@ const entryPoints = [
   'storage/log-store.ts',
 ];
 
-/** Class members that the simulator uses and that have been renamed since an earlier release. */
+const levelOfRenames = 5;
+/** Class members that the simulator uses, and that have other names in releases below `levelOfRenames`. */
 const renamedMembers = [
   { file: 'storage/log-store.ts', type: 'LogStore', former: 'claims', present: 'storedPromises' },
   { file: 'replica/node.ts', type: 'DynamoNode', former: 'takesSteps', present: 'supportsTransactions' },
@@ -70,7 +71,7 @@ export async function formerNodes({
   await writeFile(entry, entryPoints.map((file) => `export * from './${file}';\n`).join(''));
   const loaded = (await import(pathToFileURL(entry).href)) as OtherRelease & { readonly latestLevel: number };
   assert.equal(loaded.latestLevel, level, `the level of ${commit}`);
-  await addPresentNames(folder);
+  if (level < levelOfRenames) await addPresentNames(folder);
   return { nodes: { ...loaded, level }, folder };
 }
 

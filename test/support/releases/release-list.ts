@@ -16,6 +16,7 @@ export const releases: readonly Release[] = [
   { commit: 'faf497c', level: 1 },
   { commit: 'db3acec4', level: 3 },
   { commit: '4a021705', level: 4 },
+  { commit: 'c19ced35', level: 5 },
 ];
 
 /** The releases that are guaranteed to work in the same cluster as the current release. */
