@@ -1,7 +1,7 @@
 /**
- * `npm run release -- 0.2.0`: releases the current commit. It moves the changelog's "Unreleased" entries into a section for the version,
- * sets the version in `package.json`, commits and tags both changes, and builds the tarball in the current folder. Nothing is uploaded:
- * review the tag and the tarball, then push and publish them yourself.
+ * `npm run release -- 0.4.0`: releases the current commit. It dates the changelog's section `## 0.4.0 (unreleased)`, sets the version in
+ * `package.json`, commits and tags both changes, and builds the tarball in the current folder. Nothing is uploaded: review the tag and the
+ * tarball, then push and publish them yourself.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -11,15 +11,15 @@ import path from 'node:path';
 const root = process.cwd();
 const [version = ''] = process.argv.slice(2);
 const tag = `v${version}`;
-const heading = '## Unreleased\n';
+const heading = `## ${version} (unreleased)\n`;
 const changelog = readFileSync(path.join(root, 'CHANGELOG.md'), 'utf8');
 const [, changes = ''] = changelog.split(heading);
 
 const problem =
-  (!/^\d+\.\d+\.\d+$/.test(version) && 'name the version: npm run release -- 0.2.0') ||
+  (!/^\d+\.\d+\.\d+$/.test(version) && 'name the version: npm run release -- 0.4.0') ||
   (run('git', 'status', '--porcelain') !== '' && 'commit or stash your changes first') ||
   (run('git', 'tag', '--list', tag) !== '' && `${tag} is there already`) ||
-  (/^\s*(?:## |$)/.test(changes) && 'CHANGELOG.md has nothing under "Unreleased"');
+  (/^\s*(?:## |$)/.test(changes) && `CHANGELOG.md has nothing under "${heading.trim()}"`);
 if (problem !== false) {
   console.error(problem);
   process.exitCode = 1;
@@ -27,7 +27,7 @@ if (problem !== false) {
   const day = new Date().toISOString().slice(0, 10);
   writeFileSync(
     path.join(root, 'CHANGELOG.md'),
-    changelog.replace(heading, () => `${heading}\n## ${version} (${day})\n`),
+    changelog.replace(heading, () => `## ${version} (${day})\n`),
   );
   run('npm', 'version', version, '--no-git-tag-version', '--allow-same-version');
   run('git', 'commit', '--all', '--quiet', '--message', `release: ${version}`);

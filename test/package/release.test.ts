@@ -23,7 +23,7 @@ test('a release is a section of the changelog, a tag and a tarball, or a reason 
     '{ "name": "shop", "version": "0.1.0", "scripts": { "package": "npm pack --silent" } }\n',
   );
   write('.gitignore', '*.tgz\n');
-  write('CHANGELOG.md', '# Changelog\n\n## Unreleased\n\n## 0.1.0 (2026-01-01)\n\n- The first.\n');
+  write('CHANGELOG.md', '# Changelog\n\n## 0.2.0 (unreleased)\n\n## 0.1.0 (2026-01-01)\n\n- The first.\n');
   run('git', 'init', '--quiet');
   run('git', 'config', 'user.name', 'test');
   run('git', 'config', 'user.email', 'test@example.invalid');
@@ -33,17 +33,17 @@ test('a release is a section of the changelog, a tag and a tarball, or a reason 
   run('git', 'commit', '--quiet', '--message=all');
 
   assert.match(release('next'), /name the version/);
-  assert.match(release('0.2.0'), /nothing under "Unreleased"/);
+  assert.match(release('0.2.0'), /nothing under "## 0\.2\.0 \(unreleased\)"/);
   write(
     'CHANGELOG.md',
-    '# Changelog\n\n## Unreleased\n\n### Fixed\n\n- A $& fault.\n\n## 0.1.0 (2026-01-01)\n\n- The first.\n',
+    '# Changelog\n\n## 0.2.0 (unreleased)\n\n### Fixed\n\n- A $& fault.\n\n## 0.1.0 (2026-01-01)\n\n- The first.\n',
   );
   assert.match(release('0.2.0'), /commit or stash/);
   run('git', 'commit', '--all', '--quiet', '--message=fix');
   assert.match(release('0.2.0'), /^v0\.2\.0 is tagged, and shop-0\.2\.0\.tgz made/);
   assert.match(
     readFileSync(path.join(folder, 'CHANGELOG.md'), 'utf8'),
-    /^# Changelog\n\n## Unreleased\n\n## 0\.2\.0 \(\d{4}-\d\d-\d\d\)\n\n### Fixed\n\n- A \$& fault\.\n\n## 0\.1\.0/,
+    /^# Changelog\n\n## 0\.2\.0 \(\d{4}-\d\d-\d\d\)\n\n### Fixed\n\n- A \$& fault\.\n\n## 0\.1\.0/,
   );
   assert.ok(existsSync(path.join(folder, 'shop-0.2.0.tgz')));
   assert.equal(run('git', 'tag', '--list'), 'v0.2.0\n');

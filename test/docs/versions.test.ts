@@ -1,0 +1,54 @@
+/** A version names a release: `package.json`, the changelog and the table of compatibility levels agree. Git tags are not consulted. */
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+
+import lock from '../../package-lock.json' with { type: 'json' };
+import manifest from '../../package.json' with { type: 'json' };
+import { latestLevel } from '../../src/core/ring/cluster-level.ts';
+
+const read = (name: string): string => readFileSync(new URL(`../../${name}`, import.meta.url), 'utf8');
+const compareVersions = new Intl.Collator('en', { numeric: true }).compare;
+
+/** The first version that supports each compatibility level. */
+const firstVersions = new Map(
+  Array.from(
+    read('docs/operations/upgrades.md').matchAll(/^\| (\d+) \| (\d+\.\d+\.\d+)/gm),
+    ([, level, version = '']) => [Number(level), version],
+  ),
+);
+
+/** The sections of the changelog since 0.3.0, newest first. `opening` is the text before the first subheading. */
+const sections = Array.from(
+  read('CHANGELOG.md').matchAll(/^## (\d+\.\d+\.\d+) \(.+\)\n\n([^]*?)\n\n##/gm),
+  ([, version = '', opening = '']) => ({ version, opening }),
+);
+
+test('the compatibility level does not rise without the version', () => {
+  const since = firstVersions.get(latestLevel);
+  const before = firstVersions.get(latestLevel - 1) ?? '';
+  assert.ok(
+    since !== undefined,
+    `add level ${latestLevel} to docs/operations/upgrades.md, with a new version`,
+  );
+  assert.ok(compareVersions(since, before) > 0, `level ${latestLevel} needs a version after ${before}`);
+  assert.ok(compareVersions(manifest.version, since) >= 0, `set the version in package.json to ${since}`);
+});
+
+test('the newest section of the changelog is that of the version in package.json', () => {
+  assert.equal(sections[0]?.version, manifest.version);
+  assert.equal(lock.version, manifest.version);
+});
+
+test('a section of the changelog opens with at most five lines on the upgrade, data loss and changed behaviour', () => {
+  assert.ok(sections.length >= 2);
+  for (const { version, opening } of sections) {
+    assert.ok(opening.split('\n').length <= 5, `${version} opens with more than five lines`);
+    assert.match(
+      opening,
+      /^- \*\*To upgrade\*\*[^]+^- \*\*Data loss:[^]+^- \*\*Behaves differently:/m,
+      version,
+    );
+  }
+});
