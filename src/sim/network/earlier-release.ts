@@ -15,6 +15,7 @@ const fieldsByLevel: readonly (readonly string[])[] = [
   ['level', 'followsFile', 'removed', 'settings'],
   ['regions'],
   ['lastRegions'],
+  ['id'],
 ];
 const timeoutBytes = 4;
 
