@@ -384,9 +384,8 @@ export const redisMutations: readonly Mutation[] = [
     name: 'messages-follow-their-change',
     guarantee: 'what a script publishes leaves only once its change has taken effect',
     file: 'src/frontends/redis/operation.ts',
-    find: "if (outcome.kind !== 'done') return replyOfFailure(outcome, way);",
-    replace:
-      "if (outcome.kind !== 'done') return operation.onDone(outcome as never), replyOfFailure(outcome, way);",
+    find: 'const changes = (this.#changes = cells.changes);',
+    replace: 'const changes = (this.#changes = cells.changes);\n      void cells.messages?.send();',
     tests: [messages],
   },
   {

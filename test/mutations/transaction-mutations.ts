@@ -11,7 +11,33 @@ const keyQueues = 'src/replica/consensus/key-queues.ts';
 const transactionLedgers = 'src/replica/transactions/transaction-ledgers.ts';
 const ledgerReads = 'src/replica/transactions/ledger-reads.ts';
 
+const aborted = 'src/frontends/redis/transactions/aborted-operations.test.ts';
+
 export const transactionMutations: readonly Mutation[] = [
+  {
+    name: 'store-errors-abort-the-transaction',
+    guarantee: 'an error of the store never stays with one command while the others commit',
+    file: 'src/frontends/redis/operation.ts',
+    find: 'if (!isRefusalOfCommand(error)) throw error;\n        reply = error.reply;',
+    replace: 'if (error instanceof MissingPages) throw error;\n        reply = replyOfThrown(error);',
+    tests: [aborted],
+  },
+  {
+    name: 'an-abort-spares-the-batch',
+    guarantee: 'a transaction that is aborted by a temporary error does not fail the others of its batch',
+    file: 'src/frontends/redis/operation-queues.ts',
+    find: 'failed.length > 1 && !isUnavailable &&',
+    replace: "failed.length > 1 && !answer.text.startsWith('TRYAGAIN') &&",
+    tests: [aborted],
+  },
+  {
+    name: 'pages-of-earlier-rounds-are-loaded',
+    guarantee: 'an update that reuses the result of an earlier round can still fetch its pages',
+    file: 'src/replica/consensus/decide.ts',
+    find: 'trackPages(changes, pagesOf(parts))',
+    replace: 'pagesOf(parts)',
+    tests: [aborted],
+  },
   {
     name: 'steps-open-what-they-read',
     guarantee:

@@ -217,6 +217,11 @@ export class OperationCells implements OperationOfCells {
     return this.#others === undefined ? [this.#first] : [this.#first, ...this.#others.values()];
   }
 
+  /** The stored names of the keys that the run has accessed so far. */
+  get storedKeys(): readonly Uint8Array[] {
+    return this.#cells.map(({ stored }) => stored);
+  }
+
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
   get changes(): readonly CellChange[] {
     const changes: CellChange[] = [];

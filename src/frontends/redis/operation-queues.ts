@@ -15,7 +15,7 @@ import { joinMsMax, batchCpuMsMax } from './redis-limits.ts';
 import { errorReply, type Reply } from './reply.ts';
 import type { ServerView, Session } from './session.ts';
 import { runInOrder, runOperation, type WantedOperation } from './operation.ts';
-import { isTemporary, replyOfThrown } from './store-replies.ts';
+import { replyOfThrown } from './store-replies.ts';
 
 /** One client's request in a batch. */
 interface Part extends Pick<WantedOperation, 'keys' | 'work'> {
@@ -122,11 +122,13 @@ class Queue {
     const { waiting } = this;
     this.#joinUntilMs = this.#server.wallNow() + joinMsMax;
     this.#join();
+    let isUnavailable = false;
     const answer = await runOperation(this.#server, this.#sessions, {
       way: 'change',
       keys: waiting.flatMap(({ keys }, at) => (at === 0 ? keys : keys.slice(1))),
       work: (cell) => this.#runAll(cell),
       join: () => this.#join(),
+      onUnavailable: () => void (isUnavailable = true),
       // The batch is recorded in the trace of one of its requests.
       span: waiting.find((part) => part.span !== undefined)?.span,
     }).catch(replyOfThrown);
@@ -137,9 +139,9 @@ class Queue {
     }
     const failed = waiting.splice(0, this.#sessions.length);
     this.#sessions = [];
-    // A single request may have failed the whole batch: its script was aborted, it exceeded a limit, or its user lost a permission. In that
-    // case, retry each request separately.
-    const mayBeOfOne = failed.length > 1 && !isTemporary(answer) && !answer.text.startsWith('UNKNOWN ');
+    // A single request may have aborted the whole batch: it met an error of the store, exceeded a limit, or used a key that is unavailable.
+    // In that case, retry each request separately.
+    const mayBeOfOne = failed.length > 1 && !isUnavailable && !answer.text.startsWith('UNKNOWN ');
     for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
   }
 

@@ -3,9 +3,10 @@
  * cell (`KeyCell`), a mutable in-memory copy of its value. An operation runs on behalf of zero or more clients. Once an operation has taken
  * effect, it records its writes in the clients' sessions, raises its keyspace events and sends its pub/sub messages.
  *
- * The work may run several times, each time on fresh cells (`operation-cells.ts`), and only the last run takes effect.
+ * The work may run several times, each time on fresh cells (`operation-cells.ts`), and at most one run takes effect.
  */
 
+import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { MissingPages } from '../../core/pages/page-tree.ts';
 import { afterParts, isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
 import { noDot, type Dot } from '../../core/record/dot.ts';
@@ -22,7 +23,7 @@ import type { KeyListing, Repeated } from './key-cell.ts';
 import { listKeys } from './keys/key-pages.ts';
 import { LongOperation } from './long-operation.ts';
 import { listingsMax } from './redis-limits.ts';
-import { errorReply, StoppedOperation, type ErrorReply, type Reply } from './reply.ts';
+import { CommandError, errorReply, nullReply, type ErrorReply, type Reply } from './reply.ts';
 import { seedsMax } from './seeded-random.ts';
 import type { ServerView, Session } from './session.ts';
 import {
@@ -34,7 +35,13 @@ import {
   type OperationOfClients,
   type OperationPath,
 } from './operation-cells.ts';
-import { replyOfFailure, replyOfThrown } from './store-replies.ts';
+import {
+  errorTextOf,
+  isRefusalOfCommand,
+  replyOfFailure,
+  replyOfThrown,
+  replyOfThrownWrite,
+} from './store-replies.ts';
 
 export interface WantedOperation<Answer = Reply> extends Pick<
   Work<Answer>,
@@ -46,6 +53,8 @@ export interface WantedOperation<Answer = Reply> extends Pick<
   readonly work: Repeated<Answer>;
   /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
   readonly join?: (() => void) | undefined;
+  /** Called if the operation fails because the only record that it uses has no quorum, or because the node is overloaded. */
+  readonly onUnavailable?: (() => void) | undefined;
   /** The key listings (pages of `SCAN` results) that the work has requested so far. */
   readonly listings?: ReadonlyMap<string, KeyListing>;
   /** The tracing span; by default the span of the running command. */
@@ -65,22 +74,32 @@ export async function runOperation<Answer>(
 ): Promise<Answer | ErrorReply> {
   const operation = new Operation(server, sessions, wanted);
   const way: Way = operation.way === 'look' ? 'plain read' : operation.way;
-  const outcome = await carryOut(server, {
-    way,
-    key: operation.stored,
-    keys: wanted.keys.slice(1).map((other) => storedKeyOf(server.database, other)),
-    client: (way === 'change' ? undefined : sessions[0]) ?? operation,
-    decide: operation.decide,
-    graceMs: wanted.graceMs,
-    options: wanted.options,
-    onRead: (read) => operation.onRead(read),
-    onWritten: (written, at) => operation.onWritten(written, at),
-  });
-  if (outcome.kind !== 'done') return replyOfFailure(outcome, way);
-  const { answer } = outcome;
-  if (answer instanceof ListingWanted) return await runWithListing(server, sessions, wanted, answer);
-  operation.onDone(outcome);
-  return answer;
+  try {
+    const outcome = await carryOut(server, {
+      way,
+      key: operation.stored,
+      keys: wanted.keys.slice(1).map((other) => storedKeyOf(server.database, other)),
+      client: (way === 'change' ? undefined : sessions[0]) ?? operation,
+      decide: operation.decide,
+      graceMs: wanted.graceMs,
+      options: wanted.options,
+      onRead: (read) => operation.onRead(read),
+      onWritten: (written, at) => operation.onWritten(written, at),
+    });
+    if (outcome.kind !== 'done') {
+      const isUnavailable = 'code' in outcome && ['QUORUM_NOT_MET', 'OVERLOADED'].includes(outcome.code);
+      if (isUnavailable && operation.isOnOneRecord) wanted.onUnavailable?.();
+      return replyOfFailure(outcome, way);
+    }
+    const { answer } = outcome.answer;
+    if (answer instanceof ListingWanted) return await runWithListing(server, sessions, wanted, answer);
+    operation.onDone(outcome.answer, outcome);
+    return answer;
+  } catch (error) {
+    // The store reports a refused update as an outcome. After an exception, the update may have been committed.
+    if (way === 'change' && operation.hasChanged) return replyOfThrownWrite(error);
+    throw error;
+  }
 }
 
 /** Reads the key listing that an aborted run requested, and runs the operation again. */
@@ -105,7 +124,15 @@ const tooManyListings = errorReply(
   `ERR a script may list at most ${listingsMax} pages of keys; nothing was changed. Return the cursor from the script, and continue in another call`,
 );
 
-type OperationDecision<Answer> = DecisionOnKeys<Answer | ErrorReply | ListingWanted>;
+/** The result of one run. The store answers with the run that took effect, which is not the last one if an earlier proposal was chosen. */
+interface Run<Answer> {
+  readonly answer: Answer | ErrorReply | ListingWanted;
+  /** Undefined if the run was aborted. */
+  readonly cells: OperationCells | undefined;
+  readonly changes: readonly CellChange[];
+}
+
+type OperationDecision<Answer> = DecisionOnKeys<Run<Answer>>;
 
 class Operation<Answer> implements OperationOfClients, WaitingClient {
   readonly server: ServerView;
@@ -119,7 +146,9 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
   readonly span: Span | undefined;
   readonly #wanted: WantedOperation<Answer>;
   readonly #work = new LongOperation<OperationDecision<Answer>>();
-  /** The cells and changes of the last run; empty if the run failed. */
+  /** Whether any run has produced changes. */
+  hasChanged = false;
+  /** The cells and changes of the last run. */
   #cells: OperationCells | undefined;
   #changes: readonly CellChange[] = [];
 
@@ -146,26 +175,36 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
     return this.sessions.reduce((latest, { sentAfterStalls = 0 }) => Math.max(latest, sentAfterStalls), 0);
   }
 
+  /** Whether the declared keys, and the keys that the last run accessed, are all stored in one record. */
+  get isOnOneRecord(): boolean {
+    const { node, database } = this.server;
+    const keys = [...this.keys.map((key) => storedKeyOf(database, key)), ...(this.#cells?.storedKeys ?? [])];
+    return new Set(keys.map((key) => keyText(keyBytes(node.groupOf(key) ?? key)))).size === 1;
+  }
+
   readonly decide = (held: KeysToChange, time: TimeBounds): OperationDecision<Answer> | 'unfinished' => {
     try {
       return this.#work.goOn(held.versionOf, () => this.#run(held, time));
     } catch (error) {
       if (error instanceof MissingPages || error instanceof KeyWanted) throw error;
-      this.#cells = undefined;
-      this.#changes = [];
-      return { changes: [], answer: error instanceof ListingWanted ? error : replyOfThrown(error) };
+      const answer = error instanceof ListingWanted ? error : this.#replyOfAbort(error);
+      return { changes: [], answer: { answer, cells: undefined, changes: [] } };
     }
   };
 
   #run(held: KeysToChange, time: TimeBounds): MaybeParts<OperationDecision<Answer>> {
-    this.#cells = undefined;
     this.#wanted.join?.();
-    const cells = new OperationCells(this, held, time);
+    const cells = (this.#cells = new OperationCells(this, held, time));
     return afterParts(this.#wanted.work(cells.first), (answer) => {
-      this.#changes = cells.changes;
-      this.#cells = cells;
-      return { changes: this.#changes, answer };
+      const changes = (this.#changes = cells.changes);
+      this.hasChanged ||= changes.length > 0;
+      return { changes, answer: { answer, cells, changes } };
     });
+  }
+
+  #replyOfAbort(error: unknown): ErrorReply {
+    if (error instanceof CommandError || this.way !== 'change') return replyOfThrown(error);
+    return errorReply(errorTextOf(errorCodeOf(error), `${errorMessageOf(error)}; nothing was changed`));
   }
 
   onRead(read: ReadOutcome): ReadOutcome {
@@ -179,10 +218,10 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
     else if (outcome.kind === 'unknown') this.#tell([], outcome);
   }
 
-  /** Called once the last run has taken effect. */
-  onDone(outcome: Written): void {
-    if (this.way === 'change' && this.#changes.length > 0) this.#tell(this.#changes, outcome);
-    void this.#cells?.messages?.send();
+  /** Called once a run has taken effect. */
+  onDone({ cells, changes }: Run<Answer>, outcome: Written): void {
+    if (this.way === 'change' && changes.length > 0) this.#tell(changes, outcome);
+    void cells?.messages?.send();
   }
 
   /** Records applied changes in the clients' sessions, and raises their keyspace events. */
@@ -206,8 +245,8 @@ interface Written {
 }
 
 /**
- * Runs the parts of an operation, such as the commands of a transaction, in order. If a part throws, the error becomes that part's reply. A
- * `StoppedOperation`, however, aborts all parts. `afterEach` decides whether to continue, pause or stop.
+ * Runs the parts of an operation, such as the commands of a transaction, in order. A refusal (`isRefusalOfCommand`) becomes the reply of
+ * the part that threw it. Any other error aborts all parts. `afterEach` decides whether to continue, pause or stop.
  */
 export function* runInOrder<Part>(
   parts: readonly Part[],
@@ -217,19 +256,25 @@ export function* runInOrder<Part>(
   const replies: Reply[] = [];
   let missing: MissingPages | undefined;
   for (const part of parts) {
-    let reply: Reply;
+    let next: ReturnType<typeof afterEach>;
     try {
-      const work = run(part);
-      reply = isInParts(work) ? yield* work : work;
+      let reply: Reply;
+      try {
+        const work = run(part);
+        reply = isInParts(work) ? yield* work : work;
+      } catch (error) {
+        if (!isRefusalOfCommand(error)) throw error;
+        reply = error.reply;
+      }
+      replies.push(reply);
+      next = afterEach(reply);
     } catch (error) {
-      if (error instanceof StoppedOperation || error instanceof KeyWanted || error instanceof ListingWanted)
-        throw error;
+      // After a missing page, the later parts run on wrong values, so their errors mean nothing.
+      if (!(error instanceof MissingPages)) throw missing ?? error;
       // Continue, so that later parts report their missing B+tree pages too and all pages can be fetched at once.
-      if (error instanceof MissingPages) missing ??= error;
-      reply = replyOfThrown(error);
+      missing ??= error;
+      next = afterEach(nullReply);
     }
-    replies.push(reply);
-    const next = afterEach(reply);
     if (next === 'stop') break;
     if (next === 'pause') yield;
   }

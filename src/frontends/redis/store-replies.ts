@@ -10,7 +10,7 @@
  * - Any other word is an error code of the store.
  */
 
-import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
+import { errorCodeOf, errorMessageOf, isErrorCode, type ErrorCode } from '../../core/errors.ts';
 import { hasContentType } from '../../core/record/record-value.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 import type { Way } from '../execute-operation.ts';
@@ -20,6 +20,7 @@ import {
   errorReply,
   nullReply,
   okReply,
+  StoppedOperation,
   wrongType,
   type ErrorReply,
   type Reply,
@@ -91,6 +92,20 @@ export function isTemporary({ text }: ErrorReply): boolean {
   return /^(?:TRYAGAIN|BUSY|NOQUORUM) /.test(text);
 }
 
+/** Whether the error reports a condition of the store, such as a missing quorum or a full disk, and not a fault of the request. */
+export function isStoreFailure(reply: ErrorReply): boolean {
+  const [code = ''] = reply.text.split(' ', 1);
+  return isTemporary(reply) || code === 'UNKNOWN' || isErrorCode(code);
+}
+
+/**
+ * Whether an error refuses one command because of its arguments, the types of its keys, or permissions. Only such an error may stay with
+ * its command while the rest of a transaction, script or batch commits. Every other error aborts the operation.
+ */
+export function isRefusalOfCommand(error: unknown): error is CommandError {
+  return error instanceof CommandError && !(error instanceof StoppedOperation);
+}
+
 /** The reply for any error that a handler threw. */
 export function replyOfThrown(error: unknown): ErrorReply {
   if (error instanceof CommandError) return error.reply;
@@ -98,6 +113,6 @@ export function replyOfThrown(error: unknown): ErrorReply {
 }
 
 /** The reply for an exception during a write. The write had already been submitted to the store, so its outcome is unknown. */
-export function replyOfThrownWrite(error: unknown): Reply {
+export function replyOfThrownWrite(error: unknown): ErrorReply {
   return errorReply(`UNKNOWN outcome unknown: ${errorMessageOf(error)}`);
 }

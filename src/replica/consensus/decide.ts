@@ -7,6 +7,7 @@
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
+import { MissingPages } from '../../core/pages/page-tree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { fateOf, historyAfter, isPlainValue, type Fate } from '../../core/record/history.ts';
@@ -90,7 +91,7 @@ export async function decide(
 ): Promise<Decided | 'unfinished' | undefined> {
   const { parts, nodeContext, onLong } = deciding;
   const { clock, config } = nodeContext;
-  const pages = pagesOf(parts);
+  const pages = trackPages(changes, pagesOf(parts));
   const beganAtMs = clock.monotonicNow();
   // Each update copies the value, so with large values fewer updates share a round.
   let count = Math.min(changes.length, Math.ceil(replicaLimits.changedBytesPerRound / longestOf(parts)));
@@ -111,6 +112,8 @@ export async function decide(
       if (problem === undefined && (count === 1 || fitsOneMessage(decided, config.valueBytesMax)))
         return decided;
     } catch (error) {
+      // No loader knows of this missing page. That is no outcome for a client, so the round fails and is retried.
+      if (error instanceof MissingPages) return undefined;
       // The updates write more B+tree pages than a single version may add.
       if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
       problem = refusalOf(error);
@@ -140,6 +143,7 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
   const decided: DecidedChange[] = [];
   // Clients identify versions by dots, so each update gets its own dot.
   let counter = dot.counter - changes.length;
+  let missing: MissingPages | undefined;
   for (const change of changes) {
     const own = { wallMs: dot.wallMs, counter: ++counter, actor: dot.actor };
     const changed: NamedKey[] = [];
@@ -148,6 +152,8 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
       if (outcome !== undefined) change.wanted = [];
       outcome ??= apply(change, { states, time, dot: own, changed }, deciding);
     } catch (error) {
+      // Continue, so that the pages of all updates are fetched at once.
+      if (error instanceof MissingPages) missing ??= error;
       outcome = { kind: 'refused', ...refusalOf(error) };
     }
     if (outcome === undefined || change.wanted.length > 0) continue;
@@ -160,6 +166,7 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
     for (const { name } of change.records) stateOf(states, name).isUsed = true;
     decided.push({ change, outcome, changed });
   }
+  if (missing !== undefined) throw missing;
   return withRecords(decided, states, deciding);
 }
 
@@ -322,6 +329,22 @@ function rename(changes: readonly DecidedChange[], last: Dot, dot: Dot): void {
     const { outcome } = decided;
     if (outcome.kind === 'done' && outcome.dot === last) decided.outcome = { ...outcome, dot };
   }
+}
+
+/** Adds this round's loader to the `earlierPages` of the updates. Returns a loader for the pages of this round and of all earlier ones. */
+function trackPages(
+  changes: readonly PendingUpdate[],
+  pages: LoadedPages | undefined,
+): LoadedPages | undefined {
+  let all: Set<LoadedPages> | undefined;
+  const first = pages === undefined ? undefined : [pages];
+  for (const change of changes) {
+    const { earlierPages } = change;
+    for (const earlier of earlierPages) (all ??= new Set(first)).add(earlier);
+    if (first !== undefined)
+      change.earlierPages = earlierPages.length === 0 ? first : [...earlierPages, ...first];
+  }
+  return all === undefined ? pages : PagesBehind.all([...all]);
 }
 
 /** Combines the pages of several trees, so that they are loaded together. */

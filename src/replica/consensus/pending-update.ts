@@ -12,6 +12,7 @@ import { copyOf, keyBytes, keyText, type TokenKey } from '../../core/record/key-
 import type { StoredRecord } from '../../core/record/record.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
+import type { LoadedPages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/change-request.ts';
 import type { Silence } from '../requests/request-outcomes.ts';
@@ -94,6 +95,11 @@ export class PendingUpdate {
   needsPrepare: boolean;
   /** Whether the update must not be batched with updates of other records. */
   isSolitary: boolean;
+  /**
+   * The page loaders of the update's earlier rounds. An update function may resume a run, or reuse a result, from such a round. The B+trees
+   * of that run still report their missing pages to that round's loader.
+   */
+  earlierPages: readonly LoadedPages[] = none;
   /** The number of failed rounds for this update. */
   failures = 0;
   isSettled = false;

@@ -7,7 +7,15 @@ import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand, type Version } from '../define-command.ts';
 import { integerOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, okReply, textReply, type Reply } from '../reply.ts';
+import {
+  arrayReply,
+  CommandError,
+  integerReply,
+  okReply,
+  StoppedOperation,
+  textReply,
+  type Reply,
+} from '../reply.ts';
 import type { Session } from '../session.ts';
 import { headerOf } from './script-header.ts';
 import { ScriptCache } from './script-cache.ts';
@@ -28,6 +36,8 @@ const scriptSyntax = 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC
 export function scriptCommands(runner: ScriptRunner): readonly Command[] {
   const cache = new ScriptCache();
   const manage = managing(cache, runner);
+  /** The calls for which the stored scripts could not be read. They get `NOSCRIPT`, so that the client resends the script. */
+  const unfetched = new WeakSet<Words>();
 
   function evaluating(name: string, since: Version, summary: string): Command {
     const isReadOnly = name.endsWith('_ro');
@@ -42,14 +52,18 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       const { keys, args } = countedWords(words, integerOf(words[2]));
       const text = words[1] ?? none;
       const script = name.startsWith('evalsha') ? cache.find(optionOf(text)) : cache.add(text);
-      if (script === undefined) throw new CommandError('NOSCRIPT No matching script. Please use EVAL.');
+      if (script === undefined) {
+        const error = new CommandError('NOSCRIPT No matching script. Please use EVAL.');
+        // The script may exist, so the rest of a transaction must not commit without it.
+        throw unfetched.has(words) ? new StoppedOperation(error) : error;
+      }
       return callOfScript(script, { keys, args, isReadOnly });
     };
     const prepare = (session: Session, words: Words): Promise<void> | undefined => {
       const fetching = isUnknown(words) ? fetchScripts(session, cache, [optionOf(words[1])]) : undefined;
       // Create the first Lua VM now, so that it does not delay a Paxos round.
       if (runner.idle.length === 0) runner.prepare();
-      return fetching;
+      return fetching?.then((isRead) => void (isRead || unfetched.add(words)));
     };
     const syntax = `${name} ${name.startsWith('evalsha') ? 'sha1' : 'script'} numkeys [key [arg ...]]`;
     const traits =
@@ -120,6 +134,9 @@ function managing(
 }
 
 /** Fetches scripts from the store, and adds them to this node's cache. */
-async function fetchScripts(session: Session, cache: ScriptCache, shas: readonly string[]): Promise<void> {
-  for (const source of await findScripts(session.server, shas)) cache.add(source);
+/** Adds stored scripts to the cache. Resolves to whether they could be read. */
+async function fetchScripts(session: Session, cache: ScriptCache, shas: readonly string[]): Promise<boolean> {
+  const sources = await findScripts(session.server, shas);
+  for (const source of sources ?? []) cache.add(source);
+  return sources !== undefined;
 }

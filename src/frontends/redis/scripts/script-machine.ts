@@ -9,6 +9,7 @@ import { keysOf, type Command } from '../command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { doubleText } from '../numbers.ts';
 import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../reply.ts';
+import { isRefusalOfCommand } from '../store-replies.ts';
 import { bitOperations } from './bit-operations.ts';
 import { jsonDefaults, JsonLibrary } from './lua-json.ts';
 import { LuaMachine, type HostFunction, type KeptMemory } from './lua-machine.ts';
@@ -166,7 +167,7 @@ export class ScriptMachine {
     try {
       reply = this.#replyTo(wordsOn(stack));
     } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
+      if (!isRefusalOfCommand(error)) throw error;
       reply = error.reply;
     }
     pushReply(stack, reply, this.#protocol);

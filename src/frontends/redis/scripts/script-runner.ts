@@ -1,8 +1,8 @@
 /**
  * Runs scripts in a pool of Lua VMs. A script works on in-memory copies of its keys (`KeyCell`).
  *
- * If a script raises an error, its earlier writes are kept, as in Redis. A script that is stopped at its time or memory limit changes
- * nothing. While a long-running script is paused, other scripts run in other VMs.
+ * If a script raises an error, its earlier writes are kept, as in Redis. A script that is stopped at its time or memory limit, or by an
+ * error of the store, changes nothing. While a long-running script is paused, other scripts run in other VMs.
  */
 
 import type { Parts } from '../../../core/parts.ts';

@@ -16,6 +16,7 @@ import { exactTime } from '../../../core/time-bounds.ts';
 import type { Reply } from '../reply.ts';
 import type { Change } from '../../../replica/requests/change-request.ts';
 import { seededRandom } from '../seeded-random.ts';
+import type { Reply } from '../reply.ts';
 import { ScriptCache } from './script-cache.ts';
 import { ScriptMachine } from './script-machine.ts';
 import { ScriptRunner } from './script-runner.ts';
@@ -161,12 +162,13 @@ test('each request has its own random numbers, which stay the same when its Paxo
     assert.notEqual(await harness.ask(...call), await harness.ask(...call), call.join(' '));
   }
   const [change] = harness.node.changes;
-  const run = change?.decide(() => undefined, exactTime(0), someDot);
-  assert.ok(run !== undefined && run !== 'unfinished');
-  assert.deepEqual(
-    change?.decide(() => undefined, exactTime(1), someDot),
-    run,
-  );
+  const replyAt = (nowMs: number): Reply => {
+    const run = change?.decide(() => undefined, exactTime(nowMs), someDot);
+    assert.ok(run !== undefined && run !== 'unfinished');
+    return (run.answer as { answer: { answer: Reply } }).answer.answer;
+  };
+  assert.equal(replyAt(0).kind, 'bulk');
+  assert.deepEqual(replyAt(1), replyAt(0));
 });
 
 test('a node evicts the least recently used scripts', () => {

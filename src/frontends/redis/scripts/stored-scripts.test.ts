@@ -46,7 +46,7 @@ test('a script that was loaded without a quorum is stored once the replicas are 
     const server = serversOf(stage);
     crash(stage, [2, 3]);
     await storeScript(server(1), script, always);
-    assert.deepEqual(await findScripts(server(1), [script.sha]), []);
+    assert.equal(await findScripts(server(1), [script.sha]), undefined);
     await start(stage, [2, 3]);
     assert.deepEqual(await findScripts(server(2), [script.sha]), [script.source]);
   }));

@@ -33,7 +33,7 @@ export async function storeScript(
   isWanted: () => boolean,
 ): Promise<void> {
   if (source.length > clientLimits.storedScriptBytesMax) return;
-  if ((await findScripts(server, [sha])).length > 0) return;
+  if ((await findScripts(server, [sha]))?.length === 1) return;
   const reply = await onScripts(server, 'change', (cell) => {
     const fields = cell.as('hash') ?? new Hash();
     if (fields.has(sha)) return okReply;
@@ -47,17 +47,17 @@ export async function storeScript(
   });
 }
 
-/**
- * Reads the source of each stored script in `shas`. Returns an empty list if the read fails; the client then gets `NOSCRIPT` and can resend
- * the script.
- */
-export async function findScripts(server: ServerView, shas: readonly string[]): Promise<readonly Buffer[]> {
+/** Reads the source of each stored script in `shas`. Resolves to undefined if the read fails. */
+export async function findScripts(
+  server: ServerView,
+  shas: readonly string[],
+): Promise<readonly Buffer[] | undefined> {
   const found = await onScripts(server, 'look', (cell) => {
     const fields = cell.as('hash');
     return arrayReply(shas.map((sha) => elementReply(fields?.get(sha))));
   });
-  const texts = found.kind === 'array' ? found.items : [];
-  return texts.flatMap((text) => (text.kind === 'text' ? [Buffer.from(text.text, 'latin1')] : []));
+  if (found.kind !== 'array') return undefined;
+  return found.items.flatMap((text) => (text.kind === 'text' ? [Buffer.from(text.text, 'latin1')] : []));
 }
 
 /** Deletes all stored scripts; resolves to `OK` or an error. */

@@ -1,0 +1,182 @@
+/** An error of the store aborts a transaction or script as a whole, and no other request of its batch. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { SimulatedRedis, type SimulatedRedisClient } from '../../../../test/support/redis/simulated-redis.ts';
+import {
+  bytes,
+  kill,
+  playOnStage,
+  second,
+  type Stage,
+} from '../../../../test/support/replica/stage-harness-contract.ts';
+import { StoreError } from '../../../core/errors.ts';
+import { shortPages } from '../../../sim/plans/planned-cluster.ts';
+import type { Store } from '../../../storage/store.ts';
+
+function clientsOf(stage: Stage): (number: number) => SimulatedRedisClient {
+  const redis = new SimulatedRedis(stage.world);
+  return (number) => redis.connect(stage.machine(number)) ?? assert.fail(`n${number} does not serve`);
+}
+
+async function transact(client: SimulatedRedisClient, ...commands: readonly string[]): Promise<unknown> {
+  for (const command of ['MULTI', ...commands]) await client.ask(command);
+  return await client.ask('EXEC');
+}
+
+/** The first name whose replicas pass the test. */
+function nameWith(
+  stage: Stage,
+  nameOf: (at: number) => string,
+  isWanted: (owners: string) => boolean,
+): string {
+  for (let at = 0; ; at++) {
+    const owners = stage
+      .node(1)
+      .placementOf(bytes(nameOf(at)))
+      .owners.toSorted()
+      .join();
+    if (isWanted(owners)) return nameOf(at);
+  }
+}
+
+/** Makes n1 throw whenever an update reads a key whose name contains `poison`. */
+function poison(stage: Stage, error: Error): void {
+  const node = stage.node(1);
+  const change = node.changeTogether.bind(node);
+  node.changeTogether = (request) =>
+    change({
+      ...request,
+      decide: (held, time, dot) => {
+        const failing = (key: Uint8Array): ReturnType<typeof held> => {
+          if (Buffer.from(key).includes('poison')) throw error;
+          return held(key);
+        };
+        return request.decide(Object.assign(failing, held), time, dot);
+      },
+    });
+}
+
+test('without a majority of clocks, a transaction or script that sets a TTL changes nothing', () =>
+  playOnStage({ nodes: 4, groups: ['{}'] }, async (stage) => {
+    const connect = clientsOf(stage);
+    const isReachable = (owners: string): boolean => owners.startsWith('n1,n2');
+    const [balance, receipt] = ['balance', 'receipt'].map((name) =>
+      nameWith(stage, (at) => `${name}:${at}`, isReachable),
+    );
+    const tag = nameWith(stage, (at) => `{shop${at}}`, isReachable);
+    await connect(1).ask(`SET ${balance} 100`);
+    await stage.world.sleep(5 * second);
+    for (const number of [3, 4, 1]) kill(stage.machine(number));
+    await stage.cluster.startAll(10 * second, [stage.machine(1)]);
+    await stage.world.sleep(5 * second);
+
+    const paying = await transact(connect(1), `DECRBY ${balance} 10`, `SET ${receipt} paid EX 3600`);
+    assert.match(String(paying), /^-TRYAGAIN .*clock readings.*; nothing was changed$/);
+    const limiter = `"redis.call('INCR', KEYS[1]) redis.pcall('EXPIRE', KEYS[1], 60)"`;
+    const replies = await Promise.all([
+      connect(1).ask(`EVAL ${limiter} 1 ${tag}a`),
+      connect(1).ask(`EVAL "return redis.call('INCR', KEYS[1])" 1 ${tag}other`),
+      connect(1).ask(`EVAL ${limiter} 1 ${tag}b`),
+    ]);
+    assert.deepEqual(
+      replies.map((reply) => String(reply).split(' ')[0]),
+      ['-TRYAGAIN', '1', '-TRYAGAIN'],
+    );
+    const left = await connect(2).ask(`MGET ${balance} ${receipt} ${tag}a ${tag}b ${tag}other`);
+    assert.deepEqual(left, ['100', null, null, null, '1']);
+  }));
+
+for (const [error, reply] of [
+  [new StoreError('NOT_READY', 'not now'), '-TRYAGAIN not now; nothing was changed'],
+  [new StoreError('QUORUM_NOT_MET', 'nobody there'), '-NOQUORUM nobody there; nothing was changed'],
+  [new StoreError('RECORD_CORRUPT', 'bad bytes'), '-RECORD_CORRUPT bad bytes; nothing was changed'],
+  [new TypeError('unforeseen'), '-ERR unforeseen; nothing was changed'],
+] as const) {
+  test(`"${error.message}" aborts its transaction or script, and the others of the batch commit once`, () =>
+    playOnStage({ groups: ['{}'] }, async (stage) => {
+      const connect = clientsOf(stage);
+      poison(stage, error);
+      const catching = `"redis.call('INCR', KEYS[1]) redis.pcall('GET', '{g}poison') pcall(redis.call, 'GET', '{g}poison')"`;
+      const replies = await Promise.all([
+        transact(connect(1), 'INCR {g}a', 'INCR {g}b'),
+        transact(connect(1), 'INCR {g}lost', 'GET {g}poison', 'INCR {g}lost'),
+        transact(connect(1), 'INCR {g}a', 'LPUSH {g}a x'),
+        connect(1).ask(`EVAL ${catching} 1 {g}lost`),
+        transact(connect(1), 'INCR lost', `EVAL ${catching} 1 lost`),
+      ]);
+      const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of value';
+      assert.deepEqual(replies, [[1, 1], reply, [2, wrongType], reply, reply]);
+      assert.deepEqual(await connect(2).ask('MGET {g}a {g}b {g}lost lost'), ['2', '1', null, null]);
+    }));
+}
+
+test('a script whose other key has no quorum does not fail the scripts of its batch', () =>
+  playOnStage({ nodes: 5, groups: ['{}'] }, async (stage) => {
+    const connect = clientsOf(stage);
+    const tag = nameWith(
+      stage,
+      (at) => `{g${at}}`,
+      (owners) => !/n4.*n5/.test(owners),
+    );
+    const away = nameWith(
+      stage,
+      (at) => `away${at}`,
+      (owners) => owners.endsWith('n4,n5'),
+    );
+    await stage.world.sleep(5 * second);
+    for (const number of [4, 5]) kill(stage.machine(number));
+    await stage.world.sleep(5 * second);
+    const count = (key: string): Promise<unknown> =>
+      connect(1).ask(`EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', '${key}')" 1 ${tag}a`);
+    const [first, failed, last] = await Promise.all([count(`${tag}b`), count(away), count(`${tag}b`)]);
+    assert.match(String(failed), /^-TRYAGAIN/);
+    assert.deepEqual([first, last, await connect(1).ask(`GET ${tag}a`)], [1, 2, '2']);
+  }));
+
+test('a transaction is aborted if its script cannot be looked up, or if its server command finds no quorum', () =>
+  playOnStage({ nodes: 5 }, async (stage) => {
+    const client = clientsOf(stage)(1);
+    const stored = stage.node(1).placementOf(bytes('@db0/scripts')).owners;
+    const down = stored.filter((id) => id !== 'n1').slice(0, 2);
+    const key = nameWith(
+      stage,
+      (at) => `key${at}`,
+      (owners) => !down.every((id) => owners.includes(id)),
+    );
+    for (const machine of stage.nodes) if (down.includes(machine.id)) kill(machine);
+    await stage.world.sleep(5 * second);
+    const increments = [`INCR ${key}`, `INCR ${key}`];
+    assert.match(String(await transact(client, ...increments, 'SCRIPT FLUSH')), /^-TRYAGAIN/);
+    assert.match(String(await transact(client, ...increments, `EVALSHA ${'f'.repeat(40)} 0`)), /^-NOSCRIPT/);
+    assert.deepEqual(await transact(client, ...increments), [1, 2]);
+  }));
+
+test('an update whose pages could not be fetched in its first round is retried, and shows no internal error', async () => {
+  let arePagesAway = false;
+  const aroundStore = (store: Store): Store => {
+    const get = store.pages.get.bind(store.pages);
+    store.pages.get = (tree, name) => (arePagesAway ? undefined : get(tree, name));
+    return store;
+  };
+  await playOnStage({ nodes: 5, pageLimits: shortPages, aroundStore }, async (stage) => {
+    const connect = clientsOf(stage);
+    const key = nameWith(
+      stage,
+      (at) => `list${at}`,
+      (owners) => !owners.includes('n1'),
+    );
+    const elements = Array.from({ length: 2_000 }, (_, at) => `element${at}`).join(' ');
+    await connect(2).ask(`RPUSH ${key} ${elements}`);
+    arePagesAway = true;
+    const pushing = connect(1).ask(`RPUSH ${key} last`);
+    await stage.cluster.waitUntil(
+      () => stage.world.sometimes.read('agreement.pages-missed') > 0,
+      second,
+      100,
+    );
+    arePagesAway = false;
+    assert.equal(await pushing, 2_001);
+  });
+});
