@@ -7,16 +7,10 @@ RUN npm ci --ignore-scripts
 COPY . .
 RUN npm run build
 
-FROM node:26-bookworm-slim AS dependencies
-WORKDIR /app
-COPY package.json package-lock.json .npmrc ./
-RUN npm ci --ignore-scripts --omit=dev
-
 FROM node:26-bookworm-slim
 # All but the first as for any node that the program starts itself (src/program/program-process.ts).
 ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=131072 MALLOC_ARENA_MAX=1 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 WORKDIR /app
-COPY --from=dependencies /app/node_modules node_modules
 COPY --from=build /app/dist dist
 COPY package.json LICENSE nodes.docker.json ./
 COPY bin bin

@@ -3,26 +3,37 @@
 # machine's.
 
 NPM_RUN := npm run --silent
-# npm writes this file after an install; older than the lock file means out of date.
-INSTALLED := node_modules/.package-lock.json
+# Each is written after an install; older than the lock file means out of date. Only checks, tests and benchmarks need the second.
+INSTALLED := node_modules/.installed
+TOOLING := node_modules/.installed-tooling
 
 .DEFAULT_GOAL := help
-.PHONY: help install test test-quick fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench compare build \
-	docker-up docker-down clean
+.PHONY: help install setup test test-system test-all test-quick fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench \
+	compare build docker-up docker-down clean
 
 help: ## this list
 	@node scripts/help.mjs
 
-install: $(INSTALLED)
+setup: $(INSTALLED) ## install what running and building need
+
+install: $(TOOLING)
 
 $(INSTALLED): package.json package-lock.json
-	@npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
-	@node scripts/link-runtime.mjs
+	@node scripts/install.mjs
 	@touch $@
 
-test: install ## every check and test, about twelve minutes on two cores
-	@node scripts/fault-tools.mjs
+$(TOOLING): package.json package-lock.json tooling/package.json
+	@node scripts/install.mjs --tooling
+	@touch $(INSTALLED) $@
+
+test: install ## format, lint, types, and the tests that need only Node
 	@$(NPM_RUN) test
+
+test-system: install ## the other tests; as root, installs the programs that they need
+	@$(NPM_RUN) test-system
+
+test-all: install ## both, with one summary
+	@$(NPM_RUN) test-all
 
 test-quick: install ## format, types and the store's unit tests, under two minutes
 	@$(NPM_RUN) test-quick
@@ -39,41 +50,41 @@ lint: install ## lint, layers and types included
 typecheck: install ## check the types
 	@$(NPM_RUN) typecheck
 
-up: install ## start the three nodes of nodes.json and wait until they are ready
+up: setup ## start the three nodes of nodes.json and wait until they are ready
 	@$(NPM_RUN) up
 
-down: install ## stop them
+down: setup ## stop them
 	@$(NPM_RUN) down
 
-ps: install ## which nodes run
+ps: setup ## which nodes run
 	@$(NPM_RUN) ps
 
-logs: install ## what they logged last
+logs: setup ## what they logged last
 	@$(NPM_RUN) logs
 
-smoke: install ## a put, a get and a delete against the running nodes
+smoke: setup ## a put, a get and a delete against the running nodes
 	@$(NPM_RUN) smoke
 
-demo: install ## five failure stories on real processes
+demo: setup ## five failure stories on real processes
 	@$(NPM_RUN) demo
 
-kill-%: install ## SIGKILL one node
+kill-%: setup ## SIGKILL one node
 	@$(NPM_RUN) kill $*
 
-start-%: install ## start one node
+start-%: setup ## start one node
 	@$(NPM_RUN) start $*
 
-sim: install ## two thousand seeds of simulated faults
+sim: setup ## two thousand seeds of simulated faults
 	@$(NPM_RUN) sim
 
 bench: install ## measure the store beside Redis, etcd and NATS, for about fifteen minutes
-	@node scripts/fault-tools.mjs
+	@node scripts/fault-tools.mjs --bench
 	@$(NPM_RUN) bench
 
 compare: install ## measure the store beside a bare node:http server
 	@$(NPM_RUN) compare
 
-build: install ## compile the package to dist/
+build: setup ## compile the package to dist/
 	@$(NPM_RUN) build
 
 docker-up: ## three containers with docker compose

@@ -43,10 +43,9 @@ if (problem !== undefined) {
 /** Installs the checkout's dependencies, and returns whether that succeeded. */
 function install() {
   console.error('This checkout has no packages yet: npm installs them, which can take minutes.');
-  /** @type {import('child_process').SpawnSyncOptions} */
-  const options = { cwd: root, stdio: ['ignore', 2, 2], shell: process.platform === 'win32' };
-  const { status } = spawnSync('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], options);
-  return status === 0 && spawnSync(process.execPath, ['scripts/link-runtime.mjs'], options).status === 0;
+  return (
+    spawnSync(process.execPath, ['scripts/install.mjs'], { cwd: root, stdio: ['ignore', 2, 2] }).status === 0
+  );
 }
 
 /**

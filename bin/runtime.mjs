@@ -5,6 +5,7 @@
  * files. docs/decisions/dependencies.md gives the reasons for a pinned runtime.
  */
 
+import { spawnSync } from 'child_process';
 import { existsSync, readFileSync } from 'fs';
 import { createRequire } from 'module';
 import path from 'path';
@@ -44,8 +45,8 @@ export function runsPackage(version) {
 }
 
 /**
- * The path of the pinned runtime's executable. Undefined if the runtime is too old or is not installed, as on an unsupported platform or
- * with `--omit=optional`.
+ * The path of the pinned runtime's executable. Undefined if the runtime is too old, is not installed, as on an unsupported platform, or
+ * cannot run here, as on a Linux with musl or without libatomic.
  * @returns {string | undefined}
  */
 export function pinnedRuntime() {
@@ -60,7 +61,18 @@ export function pinnedRuntime() {
   /** @type {{ version: string, bin: { node: string } }} */
   const manifest = JSON.parse(readFileSync(manifestPath, 'utf8'));
   const executable = path.join(path.dirname(manifestPath), manifest.bin.node);
-  return isSupported(manifest.version) && existsSync(executable) ? executable : undefined;
+  if (!isSupported(manifest.version) || !existsSync(executable)) return undefined;
+  return spawnSync(executable, ['--version'], { stdio: 'ignore' }).status === 0 ? executable : undefined;
+}
+
+/**
+ * The program and the arguments with which to run npm. On Windows, npm is a batch file, which only the command interpreter can start.
+ * @param {readonly string[]} words
+ * @param {string} platform
+ * @returns {[program: string, words: string[]]}
+ */
+export function npmCommand(words, platform = process.platform) {
+  return platform === 'win32' ? ['cmd.exe', ['/d', '/c', 'npm', ...words]] : ['npm', [...words]];
 }
 
 /**
@@ -75,8 +87,8 @@ export function tooOldMessage(version, isCheckout = true) {
   }
   return [
     `mini-dynamo needs Node ${nodeMajorMin} or newer; this is Node ${version} (${process.execPath}).`,
-    `Install a newer Node (https://nodejs.org), or run "npm ci" without "--omit=optional": that brings`,
-    `a pinned runtime for Linux, macOS and Windows on x64 and for Linux and macOS on arm64.`,
+    `Install a newer Node (https://nodejs.org), or run "npm run setup": that brings a pinned runtime for`,
+    `Linux, macOS and Windows on x64 and for Linux and macOS on arm64. On Linux it needs glibc and libatomic.`,
   ].join('\n');
 }
 

@@ -8,6 +8,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import path from 'node:path';
+import { npmCommand } from '../bin/runtime.mjs';
 
 const root = path.join(import.meta.dirname, '..');
 
@@ -17,10 +18,9 @@ if (
   process.env['npm_command'] !== 'exec' &&
   changedMs('dist/cli') < Math.max(changedMs('src'), changedMs('console'))
 ) {
-  const { status } = spawnSync('npm', ['run', '--silent', 'build', '--', '--noCheck'], {
+  const { status } = spawnSync(...npmCommand(['run', '--silent', 'build', '--', '--noCheck']), {
     cwd: root,
     stdio: 'inherit',
-    shell: process.platform === 'win32',
   });
   process.exitCode = status ?? 1;
 }

@@ -82,7 +82,7 @@ export function rewriting(rewrite) {
   return {
     name: 'rewriting',
     setup: (bundler) =>
-      bundler.onLoad({ filter: /\/src\/.*\.ts$/ }, async ({ path: file }) => {
+      bundler.onLoad({ filter: /[\\/]src[\\/].*\.ts$/ }, async ({ path: file }) => {
         return { contents: rewrite(await readFile(file, 'utf8'), file), loader: 'ts' };
       }),
   };

@@ -1,35 +1,35 @@
 /**
- * `make test`: runs every check and test of the repository, each once, and prints one summary. `--quick` runs the fixed subset
- * of `make test-quick`.
+ * `make test`: runs the checks, and the tests that need only Node, and prints one summary. `--system` runs the other tests instead
+ * (`test-suites.mjs`), `--all` runs both kinds, and `--quick` runs the fixed subset of `make test-quick`.
  *
  * Each check is an npm script and can be run alone. All of them run even if one fails, so that a formatting error cannot hide a broken
  * test. A test stage fails if it runs no tests. In CI, a skipped test also counts as a failure, unless the platform cannot support that
  * test (`test/support/skips.ts`). Arguments select stages: `npm test -- fmtcheck lint`.
+ *
+ * The output of a stage is shown only if the stage fails. `--verbose` shows all output as it arrives.
  */
 
 import { spawn } from 'node:child_process';
 import { constants, setPriority } from 'node:os';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { isSupported, tooOldMessage } from '../bin/runtime.mjs';
-import { isInContinuousIntegration, unsupportedMark } from './test-environment.mjs';
+import { isSupported, npmCommand, tooOldMessage } from '../bin/runtime.mjs';
+import { deferredMark, isInContinuousIntegration, unsupportedMark } from './test-environment.mjs';
 
+const flag = /** @type {const} */ ({ type: 'boolean', default: false });
 const { values, positionals: wanted } = parseArgs({
-  options: { quick: { type: 'boolean', default: false } },
+  options: { quick: flag, system: flag, all: flag, verbose: flag },
   allowPositionals: true,
 });
+const scope = (values.all && 'all') || (values.system && 'system') || 'node';
 /** The stages to run. Rows run in sequence, and the stages within a row run concurrently. */
-const rows = values.quick
-  ? [['fmtcheck', 'typecheck', 'test:store']]
-  : [
-      ['fmtcheck', 'lint', 'typecheck'],
-      ['test:unit', 'test:sim', 'test:e2e'],
-    ];
+const rows = (values.quick && [['fmtcheck', 'typecheck', 'test:store']]) ||
+  (scope === 'system' && [['test:unit', 'test:e2e']]) || [
+    ['fmtcheck', 'lint', 'typecheck'],
+    ['test:unit', 'test:sim', 'test:e2e'],
+  ];
 const stages = rows.flat();
 /** Stages that run at low CPU priority, so that they do not starve the end-to-end tests, whose nodes use real timeouts. */
 const background = ['test:unit', 'test:sim'];
-/** Stages whose output is streamed live. The output of other stages is buffered until they finish, so that lines do not interleave. */
-const foreground = ['test:e2e', 'test:store'];
-
 if (!isSupported(process.versions.node)) {
   console.error(tooOldMessage(process.versions.node));
   process.exit(1);
@@ -41,6 +41,7 @@ if (unknown.length > 0) {
   process.exit(1);
 }
 
+process.env['MINI_DYNAMO_TESTS'] = scope;
 const chosen = wanted.length > 0 ? wanted : stages;
 /** @type {Awaited<ReturnType<typeof run>>[]} */
 const results = [];
@@ -50,7 +51,9 @@ if (chosen.some((stage) => stage.startsWith('test:'))) {
   process.env['NODE_OPTIONS'] = await bundleProgram();
 }
 for (const row of rows) {
-  results.push(...(await Promise.all(row.filter((stage) => chosen.includes(stage)).map(run))));
+  const started = row.filter((stage) => chosen.includes(stage));
+  if (started.length > 0) console.log(`running ${started.join(', ')}`);
+  results.push(...(await Promise.all(started.map(run))));
 }
 
 // CI logs are often truncated to their last lines, so repeat the failures at the end.
@@ -60,23 +63,21 @@ for (const { stage, ok, seconds } of results) {
   console.log(`${ok ? '✔' : '✘'} ${stage.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s`);
 }
 for (const line of results.flatMap(({ remarks }) => remarks)) console.log(line);
-/** @param {'passed' | 'failed' | 'skipped'} field */
+/** @param {'passed' | 'failed' | 'skipped' | 'deferred'} field */
 const sum = (field) => results.reduce((total, result) => total + result[field], 0);
+if (sum('deferred') > 0) console.log(`make test-system runs the tests that need more than Node`);
 const skipped = sum('skipped');
 console.log(`${sum('passed')} passed, ${sum('failed')} failed` + (skipped > 0 ? `, ${skipped} skipped` : ''));
 process.exitCode = results.every(({ ok }) => ok) ? 0 : 1;
 
 /**
- * Runs one stage, shows its output and counts its tests. A stage that is not a test suite, such as lint, counts as one test.
+ * Runs one stage, and counts its tests. A stage that is not a test suite, such as lint, counts as one test.
  * @param {string} stage
  */
 async function run(stage) {
-  const isShown = foreground.includes(stage) || chosen.length === 1;
-  if (isShown) console.log(`\n── ${stage} ──`);
   const startedMs = performance.now();
-  const child = spawn('npm', ['run', '--silent', stage], {
-    stdio: ['ignore', 'pipe', isShown ? 'inherit' : 'pipe'],
-    shell: process.platform === 'win32',
+  const child = spawn(...npmCommand(['run', '--silent', stage]), {
+    stdio: ['ignore', 'pipe', 'pipe'],
     env: process.stdout.isTTY ? { ...process.env, FORCE_COLOR: '1' } : process.env,
   });
   if (background.includes(stage) && child.pid !== undefined) {
@@ -86,13 +87,24 @@ async function run(stage) {
   for (const stream of [child.stdout, child.stderr]) {
     stream?.setEncoding('utf8').on('data', (/** @type {string} */ text) => {
       output += text;
-      if (isShown) process.stdout.write(text);
+      if (values.verbose) process.stdout.write(text);
     });
   }
   const code = await new Promise((resolve, reject) => child.on('close', resolve).on('error', reject));
-  if (!isShown) console.log(`\n── ${stage} ──\n${output}`.trimEnd());
   const seconds = (performance.now() - startedMs) / 1000;
-  return { stage, seconds, failures: failuresIn(output), ...judge(output, code === 0) };
+  const verdict = judge(output, code === 0);
+  if (!values.verbose && (!verdict.ok || process.env['COSTS'] !== undefined)) {
+    console.log(`\n── ${stage} ──\n${withoutPassedTests(output)}`.trimEnd());
+  }
+  return { stage, seconds, failures: failuresIn(output), ...verdict };
+}
+
+/** @param {string} output */
+function withoutPassedTests(output) {
+  return output
+    .split('\n')
+    .filter((line) => !/^\s*[✔▶ℹ] /.test(stripVTControlCharacters(line)))
+    .join('\n');
 }
 
 /**
@@ -127,11 +139,16 @@ function judge(output, exitedWell) {
       passed: exitedWell ? 1 : 0,
       failed: exitedWell ? 0 : 1,
       skipped: 0,
+      deferred: 0,
       remarks: [],
     };
   }
   if (tests === 0) console.log('this stage ran no test, which counts as a failure');
-  const skips = [...new Set(Array.from(text.matchAll(/^\s*﹣ (.+)$/gm), ([, line = '']) => line))];
+  const skipLines = Array.from(text.matchAll(/^\s*﹣ (.+)$/gm), ([, line = '']) => line);
+  /** @param {string} skip */
+  const isDeferred = (skip) => scope === 'node' && skip.includes(`# ${deferredMark}`);
+  const deferred = skipLines.filter(isDeferred).length;
+  const skips = [...new Set(skipLines.filter((skip) => !isDeferred(skip)))];
   /** @param {string} skip */
   const isRefused = (skip) => isInContinuousIntegration() && !skip.includes(`# ${unsupportedMark}`);
   const failed = count('fail') + count('cancelled') + skips.filter(isRefused).length;
@@ -140,7 +157,8 @@ function judge(output, exitedWell) {
     ok,
     passed: count('pass'),
     failed: ok ? 0 : Math.max(failed, 1),
-    skipped: count('skipped'),
+    skipped: Math.max(0, count('skipped') - deferred),
+    deferred,
     remarks: skips.map((skip) => `${isRefused(skip) ? '✘ must not be skipped in CI' : 'skipped'}: ${skip}`),
   };
 }

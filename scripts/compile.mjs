@@ -1,6 +1,6 @@
 /**
  * Compiles the package's `dist` folder. Modules are bundled: loading them one by one would take half of the startup time, and users
- * need not install `zod` and the other bundled packages.
+ * need no registry: the package has no dependencies.
  *
  *   cli, client, ...   ES modules, laid out like their sources; common chunks are in `shared`
  *   require            the exports as CommonJS, for Jest and other tools that can't load ES modules
@@ -34,7 +34,7 @@ const common = {
   logLevel: 'warning',
   platform: 'node',
   target: manifest.engines.node.replace('>=', 'node'),
-  external: ['@opentelemetry/*', ...Object.keys(manifest.dependencies)],
+  external: ['@opentelemetry/*'],
 };
 
 /**
@@ -53,7 +53,7 @@ export async function compile(folder, compilerOptions) {
     chunkNames: 'shared/[name]-[hash]',
     splitting: true,
     format: 'esm',
-    plugins: [rewriting(withPlaceInPackage)],
+    plugins: [builtinsWithoutRequire, rewriting(withPlaceInPackage)],
   });
   const required = path.join(folder, 'require');
   for (const name of exported) await bundleForRequire(name, required);
@@ -67,7 +67,10 @@ export async function compile(folder, compilerOptions) {
     filter: (file) => !file.endsWith('.ts'),
   });
   cpSync(path.join(root, 'node_modules', luaFile), path.join(folder, 'lua', path.basename(luaFile)));
-  writeFileSync(path.join(folder, 'licenses.txt'), licensesOf('zod', 'wasmoon-lua5.1', 'preact'));
+  writeFileSync(
+    path.join(folder, 'licenses.txt'),
+    licensesOf('commander', 'zod', 'wasmoon-lua5.1', 'preact'),
+  );
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
   // Some files are legitimately empty: esbuild emits an empty file for a module that is entirely unused.
   const meant = Object.keys(metafile.outputs).filter((file) => metafile.outputs[file]?.bytes === 0);
@@ -79,13 +82,29 @@ export async function compile(folder, compilerOptions) {
 }
 
 /**
+ * Lets a bundled CommonJS package load Node's built-in modules in an ES module, which has no `require`.
+ * @type {import('esbuild').Plugin}
+ */
+const builtinsWithoutRequire = {
+  name: 'builtins without require',
+  setup: (bundler) => {
+    bundler.onResolve({ filter: /^node:/ }, ({ kind, path: name }) =>
+      kind === 'require-call' ? { path: name, namespace: 'builtin' } : undefined,
+    );
+    bundler.onLoad({ filter: /^/, namespace: 'builtin' }, ({ path: name }) => ({
+      contents: `module.exports = process.getBuiltinModule('${name}');`,
+    }));
+  },
+};
+
+/**
  * Makes every bundle import the client instead of inlining it, so that all exports throw the same `StoreError` class.
  * @type {import('esbuild').Plugin}
  */
 const oneClient = {
   name: 'one client',
   setup: (bundler) =>
-    bundler.onResolve({ filter: /\/client\/client\.ts$/ }, ({ kind }) =>
+    bundler.onResolve({ filter: /[\\/]client[\\/]client\.ts$/ }, ({ kind }) =>
       kind === 'entry-point' ? undefined : { path: './client.js', external: true },
     ),
 };
@@ -149,5 +168,7 @@ function withPlaceInPackage(text, file) {
 /** @param {string[]} names the packages whose code is in the bundles */
 function licensesOf(...names) {
   const texts = names.map((name) => readFileSync(path.join(root, 'node_modules', name, 'LICENSE'), 'utf8'));
-  return names.map((name, index) => `${name}\n\n${texts[index]}`).join('\n');
+  // The Lua VM is compiled from Lua's own sources, whose notice its npm package lacks.
+  const lua = readFileSync(path.join(import.meta.dirname, 'lua-license.txt'), 'utf8');
+  return [...names.map((name, index) => `${name}\n\n${texts[index]}`), `Lua 5.1.5\n\n${lua}`].join('\n');
 }

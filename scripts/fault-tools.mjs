@@ -1,155 +1,211 @@
 /**
- * Installs the external programs that `make test` and `make bench` need. The end-to-end tests use unmodified Redis clients, a real browser,
- * and tools that inject network, disk and clock faults. The benchmark suite uses other servers for comparison.
+ * Installs the external programs that `make test-system` needs: unmodified Redis clients, a real browser, other servers, and tools that
+ * inject network, disk and clock faults. `--bench` installs only the servers of `make bench`, and `--nightly` adds the programs of the
+ * nightly workflow.
  *
- * If the user is root, missing programs are installed as Debian packages with apt-get, or from conda-forge with micromamba. Otherwise the
- * tests that need them are skipped, each with its reason, or fail in continuous integration.
+ * If the user is root, missing programs come from apt-get, or from conda-forge with micromamba, and a failure ends with exit code 1.
+ * Otherwise they are only listed: the tests that need them are skipped, or fail in continuous integration.
  *
- * `--nightly` adds the programs that only the nightly workflow needs.
+ * No service is started or enabled. A server's package would do both, so its program is copied out of the package instead.
  */
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { browsers, findProgram } from './test-environment.mjs';
+import { browsers, findProgram, pinnedRedisFolder } from './test-environment.mjs';
 
-/**
- * The Debian packages, each with a check that its programs exist. If `only` is set, the listed programs are extracted from the package, and
- * the package itself is not installed.
- *
- * @type {readonly { name: string, isInstalled: () => boolean, only?: readonly string[] }[]}
- */
-const packages = [
-  { name: 'iproute2', isInstalled: () => isProgram('ip') },
-  { name: 'nftables', isInstalled: () => isProgram('nft') },
-  { name: 'strace', isInstalled: () => isProgram('strace') },
-  { name: 'libfaketime', isInstalled: isFakeTimeInstalled },
-  { name: 'chromium-headless-shell', isInstalled: () => browsers.some(isProgram) },
-  { name: 'redis-tools', isInstalled: () => isProgram('redis-cli') && isProgram('redis-benchmark') },
-  { name: 'ruby-sidekiq', isInstalled: () => isProgram('sidekiq') },
-  { name: 'python3-redis', isInstalled: () => existsSync('/usr/lib/python3/dist-packages/redis') },
-  { name: 'haproxy', isInstalled: () => isProgram('haproxy') },
-  // Installing the package would start a server on port 80.
-  { name: 'nginx', isInstalled: () => isProgram('nginx'), only: ['nginx'] },
-  { name: 'etcd-server', isInstalled: () => isProgram('etcd') },
-  { name: 'nats-server', isInstalled: () => isProgram('nats-server') },
-  { name: 'openssl', isInstalled: () => isProgram('openssl') },
-  { name: 'curl', isInstalled: () => isProgram('curl') },
-  { name: 'util-linux', isInstalled: () => ['nsenter', 'prlimit', 'setpriv', 'unshare'].every(isProgram) },
-  { name: 'passwd', isInstalled: () => isProgram('useradd') },
-  { name: 'mount', isInstalled: () => isProgram('mount') },
-  { name: 'bsdutils', isInstalled: () => isProgram('script') },
-  { name: 'systemd', isInstalled: () => isProgram('systemd-analyze') },
-  {
-    name: 'prometheus',
-    isInstalled: () => isProgram('prometheus') && isProgram('promtool'),
-    // Installing the package would start a server and pull in ten more packages for its web UI.
-    only: ['prometheus', 'promtool'],
-  },
-];
-/** Maps each program that Debian lacks to its conda-forge package. These programs need no conda libraries. */
-const condaPrograms = {
-  helm: 'kubernetes-helm',
-  actionlint: 'actionlint',
-  ...(process.argv.includes('--nightly') && { 'kube-apiserver': 'kubernetes-server' }),
-};
-const boundMs = 300_000;
+const isForBench = process.argv.includes('--bench');
+const isForNightly = process.argv.includes('--nightly');
+const boundMs = 900_000;
 const copiesGoTo = '/usr/local/bin';
 
-const missing = packages.filter(({ isInstalled }) => !isInstalled());
-if (process.platform === 'linux' && missing.length > 0) install();
-const missingOfConda = Object.entries(condaPrograms).filter(([program]) => !isProgram(program));
-if (process.platform === 'linux' && missingOfConda.length > 0) installFromConda();
+/** The Debian packages that have no service, each with a check that it is there. @type {Record<string, () => boolean>} */
+const packages = {
+  iproute2: () => isProgram('ip'),
+  strace: () => isProgram('strace'),
+  'redis-tools': () => isProgram('redis-cli') && isProgram('redis-benchmark'),
+  ...(!isForBench && {
+    nftables: () => isProgram('nft'),
+    libfaketime: isFakeTimeInstalled,
+    'chromium-headless-shell': () => browsers.some(isProgram),
+    'ruby-sidekiq': () => isProgram('sidekiq'),
+    'python3-redis': () => existsSync('/usr/lib/python3/dist-packages/redis'),
+    'python3-venv': () => spawnSync('python3', ['-c', 'import ensurepip']).status === 0,
+    openssl: () => isProgram('openssl'),
+    curl: () => isProgram('curl'),
+    'util-linux': () => ['nsenter', 'prlimit', 'setpriv', 'unshare'].every(isProgram),
+    passwd: () => isProgram('useradd'),
+    procps: () => isProgram('ps'),
+    mount: () => isProgram('mount'),
+    bsdutils: () => isProgram('script'),
+    systemd: () => isProgram('systemd-analyze'),
+  }),
+};
+/** The programs to copy, each with the packages that may have it. Since Debian 13 and Ubuntu 26.04, promtool is a package of its own. */
+const servers = {
+  etcd: ['etcd-server'],
+  'nats-server': ['nats-server'],
+  ...(!isForBench && {
+    haproxy: ['haproxy'],
+    nginx: ['nginx'],
+    prometheus: ['prometheus'],
+    promtool: ['promtool', 'prometheus'],
+  }),
+};
+/** Maps each program that Debian lacks to its conda-forge package. These programs need no conda libraries. */
+const condaPrograms = {
+  ...(!isForBench && { helm: 'kubernetes-helm', actionlint: 'actionlint' }),
+  ...(isForNightly && { 'kube-apiserver': 'kubernetes-server', kubectl: 'kubernetes-client' }),
+};
+const pinnedRedis = 'redis-server=7.4.7';
 
-function installFromConda() {
-  const names = missingOfConda.map(([, name]) => name);
-  if (process.getuid?.() !== 0 || !isProgram('micromamba')) {
-    console.log(`without ${names.join(', ')} some tests cannot run; conda-forge has them`);
-    return;
+if (process.platform === 'linux') {
+  const lacking = Object.entries(packages).flatMap(([name, isThere]) => (isThere() ? [] : [name]));
+  install('apt-get', lacking, () => installPackages(lacking));
+  for (const [program, names] of Object.entries(servers)) {
+    if (!isProgram(program)) install('apt-get', [program], () => copyProgram(program, names));
   }
-  console.log(`installing ${names.join(', ')} from conda-forge, for the tests`);
-  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
-  try {
-    const prefix = path.join(folder, 'programs');
-    const channel = ['--override-channels', '--channel', 'conda-forge'];
-    const programs = missingOfConda.map(([program]) => path.join(prefix, 'bin', program));
-    const problem =
-      run('micromamba', ['create', '--yes', '--quiet', '--prefix', prefix, ...channel, ...names]) ??
-      run('cp', [...programs, copiesGoTo]);
-    if (problem !== undefined) console.log(`not all can be installed, so some tests cannot run: ${problem}`);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-}
-
-function install() {
-  const list = missing.map(({ name }) => name).join(', ');
-  if (process.getuid?.() !== 0 || !isProgram('apt-get')) {
-    console.log(`without ${list} some tests cannot run; apt-get install them as root`);
-    return;
-  }
-  console.log(`installing ${list}, for the tests`);
-  const whole = missing.filter(({ only }) => only === undefined).map(({ name }) => name);
-  const problems = [
-    whole.length === 0 ? undefined : aptGet(['install', '-y', '--no-install-recommends', ...whole]),
-    ...missing.map(({ name, only }) => (only === undefined ? undefined : copyPrograms(name, only))),
-  ];
-  for (const problem of problems) {
-    if (problem !== undefined) console.log(`not all can be installed, so some tests cannot run: ${problem}`);
-  }
-}
-
-/**
- * Copies programs out of a package. Returns undefined on success, otherwise an error message.
- * @param {string} name
- * @param {readonly string[]} programs
- */
-function copyPrograms(name, programs) {
-  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
-  /** @param {string} program */
-  const pathOf = (program) =>
-    `usr/${existsSync(path.join(folder, 'usr/sbin', program)) ? 'sbin' : 'bin'}/${program}`;
-  try {
-    return (
-      aptGet(['download', name], folder) ??
-      run('dpkg-deb', ['--extract', ...readdirSync(folder), '.'], folder) ??
-      run('cp', [...programs.map(pathOf), copiesGoTo], folder)
+  const ofConda = Object.entries(condaPrograms).filter(([program]) => !isProgram(program));
+  const names = ofConda.map(([, name]) => name);
+  install('micromamba', names, () =>
+    inTemporaryFolder((folder) => {
+      const prefix = path.join(folder, 'programs');
+      createEnvironment(prefix, names);
+      run('cp', [...ofConda.map(([program]) => path.join(prefix, 'bin', program)), copiesGoTo]);
+    }),
+  );
+  // Redis needs the libraries of its environment, so the environment stays.
+  if (!isForBench && !existsSync(path.join(pinnedRedisFolder, 'redis-server'))) {
+    install('micromamba', [pinnedRedis], () =>
+      createEnvironment(path.dirname(pinnedRedisFolder), [pinnedRedis]),
     );
-  } finally {
-    rmSync(folder, { recursive: true });
   }
 }
 
 /**
- * Runs apt-get. If it fails, as it does on a machine with no package lists, updates the lists and retries. Returns undefined on success,
- * otherwise an error message.
+ * Runs one step of the installation if this user can, and reports its failure.
+ * @param {'apt-get' | 'micromamba'} installer
+ * @param {readonly string[]} names
+ * @param {() => void} step
+ */
+function install(installer, names, step) {
+  if (names.length === 0) return;
+  const list = names.join(', ');
+  if (process.getuid?.() !== 0 || findProgram(installer) === undefined) {
+    console.log(`without ${list} some tests cannot run; installing needs root and ${installer}`);
+    return;
+  }
+  console.log(`installing ${list} with ${installer}`);
+  try {
+    step();
+  } catch (error) {
+    console.error(
+      `${list} could not be installed: ${error instanceof Error ? error.message : String(error)}`,
+    );
+    process.exitCode = 1;
+  }
+}
+
+/** @param {readonly string[]} names */
+function installPackages(names) {
+  if (names.length > 0) aptGet(['install', '-y', '--no-install-recommends', ...names]);
+}
+
+/**
+ * Copies a program out of the first of the packages that has it, and installs the libraries that it needs.
+ * @param {string} program
+ * @param {readonly string[]} names
+ */
+function copyProgram(program, [name = '', ...others]) {
+  try {
+    inTemporaryFolder((folder) => {
+      aptGet(['download', name], folder);
+      const [archive = ''] = readdirSync(folder);
+      run('dpkg-deb', ['--extract', archive, '.'], folder);
+      const file = [`usr/bin/${program}`, `usr/sbin/${program}`].find((each) =>
+        existsSync(path.join(folder, each)),
+      );
+      if (file === undefined) throw new Error(`the package ${name} has no ${program}`);
+      // The other dependencies bring the service and its web pages.
+      const depends = run('dpkg-deb', ['--field', archive, 'Depends'], folder).trim().split(', ');
+      const libraries = depends.filter((each) => /^(?:lib(?!js-)|zlib)/.test(each));
+      if (libraries.length > 0) aptGet(['satisfy', '-y', '--no-install-recommends', ...libraries]);
+      run('cp', [file, copiesGoTo], folder);
+    });
+  } catch (error) {
+    if (others.length === 0) throw error;
+    copyProgram(program, others);
+  }
+}
+
+/**
+ * @param {string} prefix
+ * @param {readonly string[]} names
+ */
+function createEnvironment(prefix, names) {
+  const channel = ['--override-channels', '--channel', 'conda-forge'];
+  retrying(
+    () => run('micromamba', ['create', '--yes', '--quiet', '--prefix', prefix, ...channel, ...names]),
+    () => rmSync(prefix, { recursive: true, force: true }),
+  );
+}
+
+/**
+ * Runs apt-get. If it fails, as it does on a machine with no package lists, updates the lists and retries.
  * @param {readonly string[]} words
  * @param {string} [folder]
  */
 function aptGet(words, folder) {
-  const quick = ['-qq', '-o', 'Acquire::Retries=1', '-o', 'Acquire::http::Timeout=20'];
-  const attempt = () => run('apt-get', [...quick, ...words], folder);
-  if (attempt() === undefined) return undefined;
-  return run('apt-get', [...quick, 'update']) ?? attempt();
+  const quiet = ['-qq', '-o', 'Acquire::Retries=3', '-o', 'DPkg::Lock::Timeout=120'];
+  retrying(
+    () => run('apt-get', [...quiet, ...words], folder),
+    () => run('apt-get', [...quiet, 'update']),
+  );
 }
 
 /**
- * Runs a program. Returns undefined on success, otherwise an error message.
+ * @param {() => unknown} attempt
+ * @param {() => unknown} prepareRetry
+ */
+function retrying(attempt, prepareRetry) {
+  try {
+    attempt();
+  } catch {
+    prepareRetry();
+    attempt();
+  }
+}
+
+/**
+ * Runs a program and returns its output; throws if it fails.
  * @param {string} program
  * @param {readonly string[]} words
  * @param {string} [folder]
  */
 function run(program, words, folder) {
-  const { status, error, stderr } = spawnSync(program, words, {
+  const { status, error, stdout, stderr } = spawnSync(program, words, {
     cwd: folder,
     encoding: 'utf8',
     timeout: boundMs,
-    stdio: ['ignore', 'ignore', 'pipe'],
-    env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' },
+    maxBuffer: Infinity,
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive', NEEDRESTART_SUSPEND: '1' },
   });
-  if (status === 0) return undefined;
-  return error?.message ?? stderr.trim().split('\n').at(-1) ?? `exit code ${status}`;
+  if (status === 0) return stdout;
+  throw (
+    error ?? new Error(`${program} ended with ${status}: ${stderr.trim().split('\n').slice(-3).join(' ')}`)
+  );
+}
+
+/** @param {(folder: string) => void} use */
+function inTemporaryFolder(use) {
+  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
+  try {
+    use(folder);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
 }
 
 /** @param {string} name */
@@ -158,7 +214,6 @@ function isProgram(name) {
 }
 
 function isFakeTimeInstalled() {
-  if (process.platform !== 'linux') return false;
   return ['', ...readdirSync('/usr/lib')].some((name) =>
     existsSync(`/usr/lib/${name}/faketime/libfaketimeMT.so.1`),
   );

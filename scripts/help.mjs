@@ -11,4 +11,6 @@ for (const [, name = '', does = ''] of makefile.matchAll(/^([\w%-]+):.*?## (.+)$
   const script = name.replace('-%', ' n2');
   console.log(`  make ${name.replace('%', 'n2').padEnd(12)} npm run ${script.padEnd(12)} ${does}`);
 }
-console.log('\nWithout make, run "npm ci" once before the first npm script.');
+console.log(
+  '\nWithout make, first run "npm run setup", or "npm run setup -- --tooling" for checks, tests and benchmarks.',
+);

@@ -3,6 +3,8 @@
  *
  * npm 11 creates this link itself. npm 10 and older, which come with Node 20 and 22, create it and then remove it. They delete the runtime
  * packages for other platforms together with those packages' links, which are also named `node`.
+ *
+ * Where the pinned runtime cannot run, npm's link would hide the machine's own Node, so it is removed.
  */
 
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -13,7 +15,9 @@ import { pinnedRuntime } from '../bin/runtime.mjs';
 const folder = fileURLToPath(new URL('../node_modules/.bin', import.meta.url));
 const executable = pinnedRuntime();
 
-if (executable !== undefined) {
+if (executable === undefined) {
+  for (const name of ['node', 'node.cmd', 'node.ps1']) rmSync(path.join(folder, name), { force: true });
+} else {
   mkdirSync(folder, { recursive: true });
   const target = path.relative(folder, executable);
   if (process.platform === 'win32') {

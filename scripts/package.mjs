@@ -10,6 +10,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { npmCommand } from '../bin/runtime.mjs';
 import manifest from '../package.json' with { type: 'json' };
 import { compile } from './compile.mjs';
 import { repositoryPage } from './repository.mjs';
@@ -32,9 +33,8 @@ try {
   }
   const { scripts: _, devDependencies: __, workspaces: ___, ...rest } = manifest;
   writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ ...rest, ...home() }, undefined, 2));
-  const words = ['pack', '--silent', `--pack-destination=${path.resolve(place)}`, folder];
-  const shell = process.platform === 'win32';
-  console.log(execFileSync('npm', words, { cwd: root, encoding: 'utf8', shell }).trim());
+  const words = ['pack', '--silent', '--pack-destination', path.resolve(place), folder];
+  console.log(execFileSync(...npmCommand(words), { cwd: root, encoding: 'utf8' }).trim());
 } finally {
   rmSync(folder, { recursive: true, force: true });
 }

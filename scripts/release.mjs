@@ -7,6 +7,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { npmCommand } from '../bin/runtime.mjs';
 
 const root = process.cwd();
 const [version = ''] = process.argv.slice(2);
@@ -17,8 +18,8 @@ const [, changes = ''] = changelog.split(heading);
 
 const problem =
   (!/^\d+\.\d+\.\d+$/.test(version) && 'name the version: npm run release -- 0.4.0') ||
-  (run('git', 'status', '--porcelain') !== '' && 'commit or stash your changes first') ||
-  (run('git', 'tag', '--list', tag) !== '' && `${tag} is there already`) ||
+  (run('git', ['status', '--porcelain']) !== '' && 'commit or stash your changes first') ||
+  (run('git', ['tag', '--list', tag]) !== '' && `${tag} is there already`) ||
   (/^\s*(?:## |$)/.test(changes) && `CHANGELOG.md has nothing under "${heading.trim()}"`);
 if (problem !== false) {
   console.error(problem);
@@ -29,10 +30,10 @@ if (problem !== false) {
     path.join(root, 'CHANGELOG.md'),
     changelog.replace(heading, () => `## ${version} (${day})\n`),
   );
-  run('npm', 'version', version, '--no-git-tag-version', '--allow-same-version');
-  run('git', 'commit', '--all', '--quiet', '--message', `release: ${version}`);
-  const tarball = run('npm', 'run', '--silent', 'package');
-  run('git', 'tag', '--annotate', tag, '--message', `mini-dynamo ${version}`);
+  run(...npmCommand(['version', version, '--no-git-tag-version', '--allow-same-version']));
+  run('git', ['commit', '--all', '--quiet', '--message', `release: ${version}`]);
+  const tarball = run(...npmCommand(['run', '--silent', 'package']));
+  run('git', ['tag', '--annotate', tag, '--message', `mini-dynamo ${version}`]);
   console.log(
     `${tag} is tagged, and ${tarball} made. To publish: git push --follow-tags, npm publish ${tarball}`,
   );
@@ -43,7 +44,6 @@ if (problem !== false) {
  * @param {string} program
  * @param {string[]} words
  */
-function run(program, ...words) {
-  const options = { cwd: root, encoding: 'utf8', shell: process.platform === 'win32' && program === 'npm' };
-  return execFileSync(program, words, /** @type {const} */ ({ ...options, encoding: 'utf8' })).trim();
+function run(program, words) {
+  return execFileSync(program, words, { cwd: root, encoding: 'utf8' }).trim();
 }

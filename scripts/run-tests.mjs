@@ -4,7 +4,7 @@
  *
  * The CLI is bundled first, since many tests start it.
  *
- * Failed files are not retried. `--end-to-end` gives each file its own process.
+ * Failed files are not retried. `--end-to-end` gives each file its own process. Without globs, the files are those of `test-suites.mjs`.
  *
  * With `COSTS=1` in the environment, a table shows how many seconds of CPU time each file took.
  */
@@ -16,6 +16,8 @@ import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleProgram } from './bundle-program.mjs';
+import { testScope } from './test-environment.mjs';
+import { listSuite } from './test-suites.mjs';
 
 const { values, positionals } = parseArgs({
   options: { 'end-to-end': { type: 'boolean', default: false } },
@@ -25,7 +27,10 @@ const { values, positionals } = parseArgs({
 const filesOfProcess = values['end-to-end'] ? 1 : 120;
 const processes = Math.min(availableParallelism(), 4);
 /** The files that no process has taken yet. */
-const left = [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))];
+const left =
+  positionals.length > 0
+    ? [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))]
+    : listSuite(values['end-to-end'] ? 'e2e' : 'unit', testScope());
 if (left.length === 0) throw new Error('no test file matches');
 // Caches the compiled TypeScript sources across processes and runs.
 const compileCache = path.join(import.meta.dirname, '../node_modules/.cache/mini-dynamo');
@@ -34,6 +39,8 @@ const environment = {
   NODE_COMPILE_CACHE: compileCache,
   ...process.env,
   NODE_OPTIONS: await bundleProgram(),
+  // Only end-to-end files are divided between the scopes. Any other file runs whole.
+  MINI_DYNAMO_TESTS: values['end-to-end'] ? testScope() : 'all',
 };
 
 /** CPU time by file. @type {Map<string, number>} */

@@ -10,8 +10,8 @@ permissions:
 
 jobs:
   test:
-    runs-on: ubuntu-latest
-    timeout-minutes: 20
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
@@ -27,3 +27,45 @@ jobs:
       # The pinned runtime steps aside, so that the Node of this row is the one that is tested.
       - run: rm node_modules/.bin/node
       - run: .ci/run
+
+  # The README's quick start in its npm form, and the tests that need only Node.
+  desktop:
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [macos-15, windows-2025]
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+          cache: npm
+      - name: Quick start
+        run: |
+          npm run setup
+          npm run up
+          curl --fail -X PUT -d hello http://127.0.0.1:9001/kv/greeting
+          npm run kill n1
+          test "$(curl --fail http://127.0.0.1:9002/kv/greeting)" = hello
+          npm run start n1
+          npm run down
+      - run: npm run setup -- --tooling
+      - run: npm test
+
+  oldest-node:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20.16.0
+          cache: npm
+      - run: make install
+      - name: The installed package on the oldest supported Node, with TLS
+        run: npx node --test test/package/published.test.ts

@@ -14,7 +14,7 @@ permissions:
 
 jobs:
   mutants:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v5
@@ -22,7 +22,7 @@ jobs:
       - run: npm run --silent mutants
 
   seeds:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v5
@@ -45,8 +45,8 @@ jobs:
         run: SEEDS=25 npx node --test test/simulation/former-release.test.ts
 
   deployment:
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare

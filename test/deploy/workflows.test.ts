@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { globSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 
@@ -20,4 +20,14 @@ test('actionlint finds nothing in the workflows', { skip: withoutProgram('action
     encoding: 'utf8',
   });
   assert.equal(status, 0, stdout + stderr);
+});
+
+test('no job runs on an image that changes under it', () => {
+  for (const file of globSync('.github/workflows/*.yml', { cwd: repository })) {
+    assert.doesNotMatch(
+      readFileSync(path.join(repository, file), 'utf8'),
+      /(?:ubuntu|macos|windows)-latest/,
+      file,
+    );
+  }
 });

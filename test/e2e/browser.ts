@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 import { browsers, findProgram } from '../../scripts/test-environment.mjs';
-import { missing } from '../support/skips.ts';
+import { missing, systemOnly } from '../support/skips.ts';
 import { boundMs } from './wait-bound.ts';
 
 export const browserProgram = browsers.map(findProgram).find((path) => path !== undefined) ?? '';
@@ -14,7 +14,7 @@ const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.mi
  * The `skip` option for tests that need a browser: false if one is installed, otherwise the reason to skip. Throws in CI if there is none.
  */
 export function withoutBrowser(): string | false {
-  return browserProgram === '' && missing('chromium-headless-shell');
+  return systemOnly || (browserProgram === '' && missing('chromium-headless-shell'));
 }
 
 export function startBrowser(): Promise<Browser> {

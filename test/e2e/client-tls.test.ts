@@ -8,12 +8,12 @@ import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFile, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, describe, test, type TestContext } from 'node:test';
+import { after, before, describe, test } from 'node:test';
 import { connect, type TLSSocket } from 'node:tls';
 import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
-import { missing } from '../support/skips.ts';
+import { withoutProgram } from '../support/skips.ts';
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -25,7 +25,7 @@ const host = '127.0.0.1';
 const fixtures = join(repositoryRoot, 'test', 'fixtures');
 const fixture = (file: string): string => join(fixtures, 'client-tls', file);
 const forPeers = (file: string): string => join(fixtures, 'peer-tls', file);
-const clientLibrary = join(repositoryRoot, 'src', 'client', 'client.ts');
+const clientLibrary = new URL('../../src/client/client.ts', import.meta.url).href;
 
 describe('nodes that speak TLS with clients and with each other', () => {
   let cluster: ThrowawayCluster;
@@ -57,10 +57,9 @@ describe('nodes that speak TLS with clients and with each other', () => {
   const portOf = (id: string): number => cluster.node(id).address.port;
   const place = (): string[] => ['--config', cluster.local.configPath, '--user', 'ops:ops'];
 
-  function run(context: TestContext, program: string, ...words: readonly string[]): string {
-    const { error, stdout, stderr } = spawnSync(program, words, { encoding: 'utf8' });
-    if (error !== undefined) context.skip(missing(program));
-    return error === undefined ? stdout + stderr : '';
+  function run(program: string, ...words: readonly string[]): string {
+    const { stdout, stderr } = spawnSync(program, words, { encoding: 'utf8' });
+    return stdout + stderr;
   }
 
   test('the command line uses the certificates of the nodes file', async () => {
@@ -87,15 +86,18 @@ describe('nodes that speak TLS with clients and with each other', () => {
     assert.match(backup.stdout, /is a backup of the whole cluster/, backup.stderr);
   });
 
-  test('curl reads over TLS, and reads nothing with a wrong password or from elsewhere', (context) => {
-    const curl = (...words: readonly string[]): string =>
-      run(context, 'curl', '-sS', ...words, `https://${host}:${portOf('n2')}/kv/cart/1`);
-    const trusted = ['--cacert', fixture('ca.crt')];
-    if (curl(...trusted) === '') return;
-    assert.equal(curl(...trusted, '-u', 'alice:secret'), 'apples');
-    assert.match(curl(...trusted, '-u', 'alice:wrong'), /password or token is wrong/);
-    assert.match(curl('-u', 'alice:secret'), /certificate/);
-  });
+  test(
+    'curl reads over TLS, and reads nothing with a wrong password or from elsewhere',
+    { skip: withoutProgram('curl') },
+    () => {
+      const curl = (...words: readonly string[]): string =>
+        run('curl', '-sS', ...words, `https://${host}:${portOf('n2')}/kv/cart/1`);
+      const trusted = ['--cacert', fixture('ca.crt')];
+      assert.equal(curl(...trusted, '-u', 'alice:secret'), 'apples');
+      assert.match(curl(...trusted, '-u', 'alice:wrong'), /password or token is wrong/);
+      assert.match(curl('-u', 'alice:secret'), /certificate/);
+    },
+  );
 
   test("Redis clients speak TLS, and have their user's permissions", async (context) => {
     const login = { username: 'alice', password: 'secret' };
@@ -117,11 +119,12 @@ describe('nodes that speak TLS with clients and with each other', () => {
     const wrong = createClient({ socket, username: 'alice', password: 'wrong' });
     wrong.on('error', () => undefined);
     await assert.rejects(wrong.connect(), /WRONGPASS/);
+  });
 
+  test('redis-cli speaks TLS', { skip: withoutProgram('redis-cli') }, () => {
     const cli = (...words: readonly string[]): string =>
-      run(context, 'redis-cli', '-p', String(portOf('n1')), ...words, 'get', 'cart/2');
+      run('redis-cli', '-p', String(portOf('n1')), ...words, 'get', 'cart/2');
     const secure = ['--tls', '--cacert', fixture('ca.crt'), '--no-auth-warning', '--user', 'alice', '--pass'];
-    if (cli() === '') return;
     assert.match(cli(), /speaks TLS only: connect with .*rediss:/);
     assert.equal(cli(...secure, 'secret'), 'pears\n');
     assert.match(cli(...secure, 'wrong'), /WRONGPASS/);
@@ -178,28 +181,28 @@ describe('nodes that speak TLS with clients and with each other', () => {
   });
 });
 
-test('a node that requires client certificates admits clients with one, and the other nodes and commands present theirs', async (context) => {
-  const tls = {
-    ca: fixture('ca.crt'),
-    cert: fixture('node.crt'),
-    key: fixture('node.key'),
-    clientCertificates: true,
-  };
-  const cluster = await ThrowawayCluster.create({ nodes: 1, settings: { n: 1, r: 1, w: 1, tls } });
-  context.after(() => cluster.remove());
-  await cluster.start();
-  const got = await runCommand(['put', 'a', 'b', '--config', cluster.local.configPath]);
-  assert.equal(got.code, 0, got.stderr);
-  const own = await runCommand(['health', '--in', cluster.dataDirectory('n1')]);
-  assert.equal(own.code, 0, own.stderr);
-  const curl = (...words: readonly string[]): string | undefined => {
-    const url = `https://${host}:${cluster.node('n1').address.port}/kv/a`;
-    const { error, stdout } = spawnSync('curl', ['-s', '--cacert', tls.ca, ...words, url], {
-      encoding: 'utf8',
-    });
-    return error === undefined ? stdout : undefined;
-  };
-  if (curl() === undefined) return context.skip(missing('curl'));
-  assert.equal(curl(), 'this node requires a client certificate: the client presented no certificate\n');
-  assert.equal(curl('--cert', fixture('client.crt'), '--key', fixture('client.key')), 'b');
-});
+test(
+  'a node that requires client certificates admits clients with one, and the other nodes and commands present theirs',
+  { skip: withoutProgram('curl') },
+  async (context) => {
+    const tls = {
+      ca: fixture('ca.crt'),
+      cert: fixture('node.crt'),
+      key: fixture('node.key'),
+      clientCertificates: true,
+    };
+    const cluster = await ThrowawayCluster.create({ nodes: 1, settings: { n: 1, r: 1, w: 1, tls } });
+    context.after(() => cluster.remove());
+    await cluster.start();
+    const got = await runCommand(['put', 'a', 'b', '--config', cluster.local.configPath]);
+    assert.equal(got.code, 0, got.stderr);
+    const own = await runCommand(['health', '--in', cluster.dataDirectory('n1')]);
+    assert.equal(own.code, 0, own.stderr);
+    const curl = (...words: readonly string[]): string => {
+      const url = `https://${host}:${cluster.node('n1').address.port}/kv/a`;
+      return spawnSync('curl', ['-s', '--cacert', tls.ca, ...words, url], { encoding: 'utf8' }).stdout;
+    };
+    assert.equal(curl(), 'this node requires a client certificate: the client presented no certificate\n');
+    assert.equal(curl('--cert', fixture('client.crt'), '--key', fixture('client.key')), 'b');
+  },
+);

@@ -140,24 +140,28 @@ test('a node whose log lies on a full disk starts, serves and stops as any other
   assert.deepEqual(await ended, [0, null]);
 });
 
-test('a failed fsync is not acknowledged, stops the node with a clear message, and loses nothing', async (context) => {
-  const cluster = await ThrowawayCluster.create({ nodes: 1, settings: alone });
-  context.after(() => cluster.remove());
-  const n1 = await serveNode(cluster, 'n1');
-  const client = cluster.client('n1');
-  for (let index = 0; index < 20; index++) {
-    assert.ok(hasStatus(await client.put(`before-${index}`, `value ${index}`), 204));
-  }
-  if (!(await failSyncs(context, n1.child.pid ?? 0))) return;
-  const reply = await client.put('during', 'lost?');
-  assert.ok(!hasStatus(reply, 204), 'a write that was not synced was acknowledged');
-  const { code, stderr } = await n1.ended;
-  assert.equal(code, 1);
-  assert.match(stderr, /error node\.failed .*(sync|EIO)/);
+test(
+  'a failed fsync is not acknowledged, stops the node with a clear message, and loses nothing',
+  { skip: withoutLinux || withoutProgram('strace') },
+  async (context) => {
+    const cluster = await ThrowawayCluster.create({ nodes: 1, settings: alone });
+    context.after(() => cluster.remove());
+    const n1 = await serveNode(cluster, 'n1');
+    const client = cluster.client('n1');
+    for (let index = 0; index < 20; index++) {
+      assert.ok(hasStatus(await client.put(`before-${index}`, `value ${index}`), 204));
+    }
+    if (!(await failSyncs(context, n1.child.pid ?? 0))) return;
+    const reply = await client.put('during', 'lost?');
+    assert.ok(!hasStatus(reply, 204), 'a write that was not synced was acknowledged');
+    const { code, stderr } = await n1.ended;
+    assert.equal(code, 1);
+    assert.match(stderr, /error node\.failed .*(sync|EIO)/);
 
-  await serveNode(cluster, 'n1');
-  for (let index = 0; index < 20; index++) await expectRead(client, `before-${index}`, `value ${index}`);
-});
+    await serveNode(cluster, 'n1');
+    for (let index = 0; index < 20; index++) await expectRead(client, `before-${index}`, `value ${index}`);
+  },
+);
 
 async function writeUntilRefused(
   client: KeyClient,
@@ -179,9 +183,13 @@ async function expectRead(client: KeyClient, key: string, value: string): Promis
 
 /** The folder of a small disk; undefined, with the test skipped with a reason, where mounting is forbidden. */
 async function smallDisk(context: TestContext, size: string): Promise<string | undefined> {
+  const reason = withoutLinux || withoutProgram('mount');
+  if (reason !== false) {
+    context.skip(reason);
+    return undefined;
+  }
   const disk = await mountSmallDisk(size);
-  if (disk.folder === undefined)
-    context.skip(withoutLinux || withoutProgram('mount') || unsupported(disk.problem));
+  if (disk.folder === undefined) context.skip(unsupported(disk.problem));
   else context.after(disk.remove);
   return disk.folder;
 }
@@ -213,9 +221,7 @@ async function failSyncs(context: TestContext, pid: number): Promise<boolean> {
   );
   const problem = await Promise.race([failed, ended, attached]);
   if (problem === undefined) return true;
-  context.skip(
-    withoutLinux || withoutProgram('strace') || unsupported(`strace cannot make syncs fail: ${problem}`),
-  );
+  context.skip(unsupported(`strace cannot make syncs fail: ${problem}`));
   return false;
 }
 

@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { startCluster } from '../../src/testing/test-cluster.ts';
 import { mismatchOf, type ApiDocument } from '../support/frontends/described-answers.ts';
 import { installedOnce, npm } from '../support/releases/installed-once.ts';
+import { systemOnly } from '../support/skips.ts';
 
 const packages = [
   '@seriousme/openapi-schema-validator@2.11.0',
@@ -137,23 +138,27 @@ test('real answers match the description, with and without an Accept header', as
   }
 });
 
-test('a validator passes the document, and a client that is made from it works', async () => {
-  await using cluster = await startCluster({ nodes: 1 });
-  const url = cluster.url('n1');
-  const folder = await installedOnce('openapi-tools', async (made) => {
-    await writeFile(path.join(made, 'package.json'), '{"type":"module"}');
-    await npm(made, 'install', '--no-audit', '--no-fund', ...packages);
-  });
-  const run = async (...words: readonly string[]): Promise<string> =>
-    (await promisify(execFile)(process.execPath, words, { cwd: folder })).stdout;
-  const document = path.join(folder, 'openapi.json');
-  await writeFile(document, await (await fetch(`${url}/openapi.json`)).text());
-  await run('node_modules/@seriousme/openapi-schema-validator/bin/validate-api-cli.js', document);
-  await run('node_modules/openapi-typescript/bin/cli.js', document, '--output', 'api.d.ts');
-  await writeFile(path.join(folder, 'shop.ts'), program);
-  const strict = ['--strict', '--target', 'es2022', '--module', 'nodenext', '--skipLibCheck'];
-  const types = path.join(import.meta.dirname, '../../node_modules/@types');
-  const options = [...strict, '--types', 'node', '--typeRoots', types];
-  await run('node_modules/typescript/bin/tsc', ...options, 'shop.ts');
-  assert.deepEqual(JSON.parse(await run('shop.js', url)), [204, ['cart'], 204, 'BAD_REQUEST']);
-});
+test(
+  'a validator passes the document, and a client that is made from it works',
+  { skip: systemOnly },
+  async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const url = cluster.url('n1');
+    const folder = await installedOnce('openapi-tools', async (made) => {
+      await writeFile(path.join(made, 'package.json'), '{"type":"module"}');
+      await npm(made, 'install', '--no-audit', '--no-fund', ...packages);
+    });
+    const run = async (...words: readonly string[]): Promise<string> =>
+      (await promisify(execFile)(process.execPath, words, { cwd: folder })).stdout;
+    const document = path.join(folder, 'openapi.json');
+    await writeFile(document, await (await fetch(`${url}/openapi.json`)).text());
+    await run('node_modules/@seriousme/openapi-schema-validator/bin/validate-api-cli.js', document);
+    await run('node_modules/openapi-typescript/bin/cli.js', document, '--output', 'api.d.ts');
+    await writeFile(path.join(folder, 'shop.ts'), program);
+    const strict = ['--strict', '--target', 'es2022', '--module', 'nodenext', '--skipLibCheck'];
+    const types = path.join(import.meta.dirname, '../../node_modules/@types');
+    const options = [...strict, '--types', 'node', '--typeRoots', types];
+    await run('node_modules/typescript/bin/tsc', ...options, 'shop.ts');
+    assert.deepEqual(JSON.parse(await run('shop.js', url)), [204, ['cart'], 204, 'BAD_REQUEST']);
+  },
+);

@@ -6,11 +6,11 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
-import { after, before, describe, test, type TestContext } from 'node:test';
+import { after, before, describe, test } from 'node:test';
 import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
-import { missing } from '../support/skips.ts';
+import { withoutProgram } from '../support/skips.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -60,30 +60,31 @@ describe('a cluster that gets users while it runs', () => {
   const portOf = (id: string): number => cluster.node(id).address.port;
   const urlOf = (id: string): string => `http://${host}:${portOf(id)}`;
 
-  function run(context: TestContext, program: string, ...words: readonly string[]): string | undefined {
-    const { error, stdout, stderr } = spawnSync(program, words, { encoding: 'utf8' });
-    if (error === undefined) return stdout + stderr;
-    context.skip(missing(program));
-    return undefined;
+  function run(program: string, ...words: readonly string[]): string {
+    const { stdout, stderr } = spawnSync(program, words, { encoding: 'utf8' });
+    return stdout + stderr;
   }
 
-  test('curl authenticates with a password or a token, and is told what is missing', (context) => {
-    const status = (...words: readonly string[]): string | undefined =>
-      run(context, 'curl', '-s', '-o', '/dev/null', '-w', '%{http_code}', ...words);
-    if (status(`${urlOf('n1')}/health`) === undefined) return;
-    const key = `${urlOf('n2')}/kv/cart/1`;
-    assert.equal(status(`${urlOf('n1')}/ready`), '200');
-    assert.equal(status(key), '401');
-    assert.equal(status('-u', 'alice:wrong', key), '401');
-    assert.equal(status('-u', 'alice:secret', key), '200');
-    assert.equal(status('-u', 'alice:secret', `${urlOf('n2')}/kv/other`), '403');
-    assert.equal(status('-u', 'alice:secret', `${urlOf('n2')}/metrics`), '403');
-    assert.equal(status('-H', `Authorization: Bearer ${token}`, key), '200');
-    assert.equal(status('-H', `Authorization: Bearer ${token}`, '-T', '/dev/null', key), '403');
-    assert.equal(status('-u', 'ops:root', `${urlOf('n2')}/metrics`), '200');
-    assert.equal(status('-u', 'prometheus:figures', `${urlOf('n2')}/metrics`), '200');
-    assert.equal(status('-u', 'prometheus:figures', key), '403');
-  });
+  test(
+    'curl authenticates with a password or a token, and is told what is missing',
+    { skip: withoutProgram('curl') },
+    () => {
+      const status = (...words: readonly string[]): string =>
+        run('curl', '-s', '-o', '/dev/null', '-w', '%{http_code}', ...words);
+      const key = `${urlOf('n2')}/kv/cart/1`;
+      assert.equal(status(`${urlOf('n1')}/ready`), '200');
+      assert.equal(status(key), '401');
+      assert.equal(status('-u', 'alice:wrong', key), '401');
+      assert.equal(status('-u', 'alice:secret', key), '200');
+      assert.equal(status('-u', 'alice:secret', `${urlOf('n2')}/kv/other`), '403');
+      assert.equal(status('-u', 'alice:secret', `${urlOf('n2')}/metrics`), '403');
+      assert.equal(status('-H', `Authorization: Bearer ${token}`, key), '200');
+      assert.equal(status('-H', `Authorization: Bearer ${token}`, '-T', '/dev/null', key), '403');
+      assert.equal(status('-u', 'ops:root', `${urlOf('n2')}/metrics`), '200');
+      assert.equal(status('-u', 'prometheus:figures', `${urlOf('n2')}/metrics`), '200');
+      assert.equal(status('-u', 'prometheus:figures', key), '403');
+    },
+  );
 
   test('ioredis and node-redis authenticate, also in cluster mode', async (context) => {
     const login = { username: 'alice', password: 'secret' };
@@ -109,15 +110,14 @@ describe('a cluster that gets users while it runs', () => {
     await assert.rejects(wrong.connect(), /WRONGPASS/);
   });
 
-  test('redis-cli authenticates', (context) => {
-    const cli = (...words: readonly string[]): string | undefined =>
-      run(context, 'redis-cli', '--no-auth-warning', '-p', String(portOf('n1')), ...words);
+  test('redis-cli authenticates', { skip: withoutProgram('redis-cli') }, () => {
+    const cli = (...words: readonly string[]): string =>
+      run('redis-cli', '--no-auth-warning', '-p', String(portOf('n1')), ...words);
     const whoami = cli('--user', 'alice', '--pass', 'secret', 'acl', 'whoami');
-    if (whoami === undefined) return;
     assert.equal(whoami, 'alice\n');
-    assert.match(cli('get', 'cart/1') ?? '', /^NOAUTH/);
-    assert.match(cli('-3', '--user', 'ci', '--pass', token, 'get', 'cart/1') ?? '', /^"?apples"?\n/);
-    assert.match(cli('--user', 'alice', '--pass', 'wrong', 'ping') ?? '', /WRONGPASS/);
+    assert.match(cli('get', 'cart/1'), /^NOAUTH/);
+    assert.match(cli('-3', '--user', 'ci', '--pass', token, 'get', 'cart/1'), /^"?apples"?\n/);
+    assert.match(cli('--user', 'alice', '--pass', 'wrong', 'ping'), /WRONGPASS/);
   });
 
   test('the client library and the commands authenticate', async () => {

@@ -36,7 +36,7 @@ import { Mutex, Semaphore } from 'redis-semaphore';
 import { createStorage } from 'unstorage';
 import redisDriver from 'unstorage/drivers/redis';
 
-import manifest from '../../package.json' with { type: 'json' };
+import manifest from '../../tooling/package.json' with { type: 'json' };
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { redisLimitsFor } from '../../src/frontends/redis/redis-limits.ts';

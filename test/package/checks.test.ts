@@ -17,7 +17,11 @@ test('passes', () => undefined);
 `;
 
 /** Runs the checks on one test file, with this value of the variable `CI`. */
-function check(source: string, ci: string): { readonly code: number | null; readonly said: string } {
+function check(
+  source: string,
+  ci: string,
+  ...flags: readonly string[]
+): { readonly code: number | null; readonly said: string } {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-checks-'));
   try {
     writeFileSync(path.join(folder, 'one.test.mjs'), imports + source);
@@ -25,7 +29,7 @@ function check(source: string, ci: string): { readonly code: number | null; read
     writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ scripts: { 'test:e2e': command } }));
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
-      [path.join(scripts, 'checks.mjs'), 'test:e2e'],
+      [path.join(scripts, 'checks.mjs'), 'test:e2e', ...flags],
       { cwd: folder, encoding: 'utf8', env: { ...process.env, NODE_TEST_CONTEXT: undefined, CI: ci } },
     );
     return { code: status, said: stdout + stderr };
@@ -47,15 +51,24 @@ test('a failure is final, although a second run would pass', () => {
 
 test('a missing program is a named skip for a developer, and a failure in CI', () => {
   const source = `test('needs it', { skip: withoutProgram('no-such-program') }, () => undefined);`;
-  const local = check(source, '');
+  const local = check(source, '', '--system');
   assert.equal(local.code, 0, local.said);
   assert.match(
     local.said,
     /\nskipped: needs it .*no-such-program is missing\n1 passed, 0 failed, 1 skipped\n$/,
   );
-  const ci = check(source, 'true');
+  const ci = check(source, 'true', '--system');
   assert.equal(ci.code, 1, ci.said);
   assert.match(ci.said, /no-such-program is missing, and CI skips no test for that/);
+});
+
+test('make test leaves a test that needs a program to make test-system, and prints little more than its summary', () => {
+  const { code, said } = check(
+    `test('needs it', { skip: withoutProgram('sh') }, () => assert.fail());`,
+    'true',
+  );
+  assert.equal(code, 0, said);
+  assert.match(said, /^running test:e2e\n\n✔ test:e2e .*\nmake test-system runs .*\n1 passed, 0 failed\n$/);
 });
 
 test('CI accepts only skips that the platform forces', () => {

@@ -41,7 +41,9 @@ before(async () => {
   const entries = run('tar', ['-tzf', filename], folder).trim().split('\n');
   files = entries.map((entry) => entry.replace(/^package\//, ''));
   writeFileSync(path.join(folder, 'package.json'), '{}');
-  const install = ['install', '--loglevel=warn', '--prefer-offline', '--no-audit', '--no-fund'];
+  const install = ['install', '--loglevel=warn', '--offline', '--no-audit', '--no-fund'];
+  // An empty cache stands for a machine that reaches no registry.
+  install.push('--cache', path.join(folder, 'empty-cache'));
   installed = run('npm', [...install, `./${filename}`], folder, true);
   modulesBytes = bytesIn(path.join(folder, 'node_modules'));
   command = path.join(folder, 'node_modules/mini-dynamo/bin/mini-dynamo.mjs');
@@ -89,6 +91,12 @@ test('the package holds the compiled program and what it reads, and no source or
   );
 });
 
+test('the licences of all bundled code come with it', () => {
+  const text = readFileSync(path.join(folder, 'node_modules/mini-dynamo/dist/licenses.txt'), 'utf8');
+  for (const name of [/^commander$/m, /^zod$/m, /^preact$/m, /^wasmoon-lua5.1$/m, /Lua\.org, PUC-Rio/])
+    assert.match(text, name);
+});
+
 test('every file that the manifest or a page leads to is there', () => {
   const place = path.join(folder, 'node_modules/mini-dynamo');
   // TypeScript 5 and older bundlers know no `exports`.
@@ -108,7 +116,7 @@ test('every file that the manifest or a page leads to is there', () => {
   );
 });
 
-test('an installation is small: few packages, no scripts and no warnings', (context) => {
+test('an installation is small: one package, no scripts and no warnings', (context) => {
   assert.doesNotMatch(installed, /warn|error/i);
   const lock = z.object({
     packages: z.record(
@@ -123,7 +131,7 @@ test('an installation is small: few packages, no scripts and no warnings', (cont
   const { packages } = lock.parse(JSON.parse(readFileSync(path.join(modules, '.package-lock.json'), 'utf8')));
   const names = Object.keys(packages);
   context.diagnostic(`${names.length} packages, ${(modulesBytes / 1e6).toFixed(1)} MB`);
-  assert.ok(names.length <= 8, names.join(', '));
+  assert.deepEqual(names, ['node_modules/mini-dynamo']);
   assert.ok(modulesBytes < 10_000_000, `${modulesBytes} bytes`);
   assert.deepEqual(
     names.filter((name) => packages[name]?.hasInstallScript === true),

@@ -12,8 +12,8 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeF
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
-import { isSupported, nodeMajorMin, pinnedRuntime, runtimePackages } from '../../bin/runtime.mjs';
+import { unsupported, withoutLinux, withoutPosix, withoutProgram } from '../support/skips.ts';
+import { isSupported, nodeMajorMin, npmCommand, pinnedRuntime, runtimePackages } from '../../bin/runtime.mjs';
 import { quoted } from '../../src/program/printed-command.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
@@ -124,7 +124,7 @@ for (const { title, argv } of oldNodes) {
     const result = spawnSync(executable, [...options, command('without')], { encoding: 'utf8' });
     assert.equal(result.status, 1);
     assert.match(result.stderr, /mini-dynamo needs Node 24 or newer; this is Node /);
-    assert.match(result.stderr, /npm ci/);
+    assert.match(result.stderr, /npm run setup/);
     assert.equal(result.stdout, '');
   });
 }
@@ -165,6 +165,32 @@ test(
     assert.equal(linked.stdout.trim(), pinnedVersion());
   },
 );
+
+test(
+  'a pinned runtime that cannot run, as with musl, does not hide the Node of the machine',
+  { skip: withoutPosix },
+  () => {
+    const checkout = path.join(folder, 'musl');
+    for (const name of ['bin', 'scripts']) {
+      cpSync(path.join(repository, name), path.join(checkout, name), { recursive: true });
+    }
+    const name = runtimePackages[`${process.platform}-${process.arch}`] ?? 'none';
+    const installed = path.join(checkout, 'node_modules', name);
+    const link = path.join(checkout, 'node_modules/.bin/node');
+    for (const made of [installed, path.dirname(link)]) mkdirSync(made, { recursive: true });
+    writeFileSync(path.join(installed, 'package.json'), '{ "version": "26.0.0", "bin": { "node": "node" } }');
+    writeFileSync(path.join(installed, 'node'), '#!/bin/sh\nexit 127\n', { mode: 0o755 });
+    symlinkSync(path.join(installed, 'node'), link);
+    assert.equal(spawnSync(process.execPath, ['scripts/link-runtime.mjs'], { cwd: checkout }).status, 0);
+    assert.ok(!existsSync(link));
+  },
+);
+
+test('on Windows, npm is started through the command interpreter, with each argument on its own', () => {
+  const words = ['pack', 'C:\\My Files'];
+  assert.deepEqual(npmCommand(words, 'win32'), ['cmd.exe', ['/d', '/c', 'npm', ...words]]);
+  assert.deepEqual(npmCommand(words, 'darwin'), ['npm', words]);
+});
 
 test('npm installs without a warning on the oldest Node that can start the pinned one', () => {
   assert.equal(manifest.engines.node, '>=20.16');

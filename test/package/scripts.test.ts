@@ -7,6 +7,9 @@ import path from 'node:path';
 import { test } from 'node:test';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
+import { rewriting } from '../../scripts/bundle-program.mjs';
+import { listSuite } from '../../scripts/test-suites.mjs';
+import tooling from '../../tooling/package.json' with { type: 'json' };
 
 const repository = path.join(import.meta.dirname, '../..');
 const makefile = readFileSync(path.join(repository, 'Makefile'), 'utf8');
@@ -41,26 +44,55 @@ test('what starts nodes runs a bundle of the program', () => {
   assert.equal(stdout, `${manifest.version}\n`, stderr);
 });
 
-test('continuous integration runs make test and nothing else', () => {
+test('continuous integration runs all tests and nothing else', () => {
   const lines = readFileSync(path.join(repository, '.ci/run'), 'utf8')
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith('#'));
-  assert.deepEqual(lines, ['set -euo pipefail', 'cd "$(dirname "$0")/.."', 'CI=true make test']);
+  assert.deepEqual(lines, ['set -euo pipefail', 'cd "$(dirname "$0")/.."', 'CI=true make test-all']);
 });
 
 test('every dependency is pinned to one version', () => {
-  const { dependencies, devDependencies } = manifest;
-  const versions = Object.entries({ ...dependencies, ...devDependencies, ...runtime.optionalDependencies });
+  const versions = Object.entries({
+    ...manifest.devDependencies,
+    ...tooling.devDependencies,
+    ...runtime.optionalDependencies,
+  });
   assert.deepEqual(
     versions.filter(([, version]) => !/^(?:npm:[\w-]+@)?\d+\.\d+\.\d+$/.test(version)),
     [],
   );
 });
 
-test('make test runs every test file', () => {
-  const filesOf = (globs: readonly string[]): string[] =>
-    [...new Set(globSync(globs, { cwd: repository, exclude: ['**/node_modules', 'dist'] }))].toSorted();
-  const commands = `${manifest.scripts['test:unit']} ${manifest.scripts['test:e2e']}`;
-  const globs = Array.from(commands.matchAll(/"([^"]+)"/g), ([, glob = '']) => glob);
-  assert.deepEqual(filesOf(globs), filesOf(['**/*.test.*']));
+test('make test and make test-system together run every test file, and make test runs all of src', () => {
+  const all = globSync('**/*.test.*', { cwd: repository, exclude: ['**/node_modules', 'dist'] }).map((file) =>
+    file.replaceAll(path.sep, '/'),
+  );
+  const filesOf = (scope: 'node' | 'system' | 'all'): string[] => [
+    ...listSuite('unit', scope),
+    ...listSuite('e2e', scope),
+  ];
+  assert.deepEqual(filesOf('all').toSorted(), all.toSorted());
+  assert.deepEqual(new Set([...filesOf('node'), ...filesOf('system')]), new Set(all));
+  assert.deepEqual(
+    filesOf('system').filter((file) => file.startsWith('src/')),
+    [],
+  );
+});
+
+test('make test installs no program, and what starts nodes installs no package that only tests need', () => {
+  assert.doesNotMatch(manifest.scripts.test + /^test:.*(?:\n\t.*)*/m.exec(makefile)?.[0], /fault-tools/);
+  for (const target of ['up', 'start-%', 'demo'])
+    assert.match(makefile, new RegExp(`^${target}: setup `, 'm'));
+});
+
+test('the bundler rewrites sources whose paths have either kind of slash', () => {
+  const filters: RegExp[] = [];
+  const onLoad = ({ filter }: { readonly filter: RegExp }): number => filters.push(filter);
+  void Reflect.apply(rewriting((text) => text).setup, undefined, [{ onLoad }]);
+  for (const file of ['/work/src/program/version.ts', String.raw`C:\work\src\program\version.ts`]) {
+    assert.ok(
+      filters.some((filter) => filter.test(file)),
+      file,
+    );
+  }
 });

@@ -5,15 +5,27 @@
  *   if (disk.folder === undefined) return context.skip(unsupported(disk.problem));
  *
  * In continuous integration `scripts/checks.mjs` fails if a test is skipped for any reason other than `unsupported`.
+ *
+ * `missing`, `withoutProgram` and `systemOnly` also move a test from `make test` to `make test-system` (`scripts/test-suites.mjs`).
  */
 
-import { findProgram, isInContinuousIntegration, unsupportedMark } from '../../scripts/test-environment.mjs';
+import {
+  deferredMark,
+  findProgram,
+  isInContinuousIntegration,
+  testScope,
+  unsupportedMark,
+} from '../../scripts/test-environment.mjs';
+
+/** The `skip` value for an end-to-end test that needs more than Node, such as a package registry. */
+export const systemOnly: string | false = testScope() === 'node' && deferredMark;
 
 /**
  * Returns the skip reason for a dependency that is not installed. Throws in continuous integration, where a green run must mean that the
  * test ran.
  */
 export function missing(what: string): string {
+  if (systemOnly !== false) return systemOnly;
   if (isInContinuousIntegration()) throw new Error(`${what} is missing, and CI skips no test for that`);
   return `${what} is missing`;
 }
@@ -26,7 +38,7 @@ export function unsupported(reason: string): string {
 /** Returns false if all the named programs are on the `PATH`, otherwise the result of `missing`. */
 export function withoutProgram(...names: readonly string[]): string | false {
   const absent = names.find((name) => findProgram(name) === undefined);
-  return absent !== undefined && missing(absent);
+  return systemOnly || (absent !== undefined && missing(absent));
 }
 
 /** The `skip` value for a test that needs Linux. */

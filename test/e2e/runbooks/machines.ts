@@ -11,7 +11,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
-import manifest from '../../../package.json' with { type: 'json' };
 import { quoted } from '../../../src/program/printed-command.ts';
 import { FaultNetwork } from '../faults/fault-network.ts';
 import { boundMs } from '../wait-bound.ts';
@@ -92,9 +91,8 @@ export class Machines {
 function rootCommands(root: string, hosts: readonly string[]): readonly string[] {
   const own =
     'dev etc/cron.d etc/systemd/system opt/dependencies proc root run tmp usr var/backups var/lib var/log';
-  const dependencies = Object.keys(manifest.dependencies).map((name) =>
-    quoted(join(repository, 'node_modules', name)),
-  );
+  // Earlier releases depend on these.
+  const dependencies = ['commander'].map((name) => quoted(join(repository, 'node_modules', name)));
   return [
     `mkdir -p ${root}`,
     `cd ${root}`,

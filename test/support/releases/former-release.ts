@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 
 import { bundle } from '../../../scripts/bundle-program.mjs';
 import type { OtherRelease } from '../../../src/sim/other-release.ts';
-import { missing } from '../skips.ts';
+import { missing, systemOnly } from '../skips.ts';
 import { installedOnce, npm } from './installed-once.ts';
 import type { Release } from './release-list.ts';
 
@@ -35,14 +35,14 @@ const renamedMembers = [
 ];
 
 /** Packages that a release imports at run time but lists as development dependencies, because its build bundles them. */
-const bundledPackages = ['wasmoon-lua5.1', 'zod'];
+const bundledPackages = ['commander', 'wasmoon-lua5.1', 'zod'];
 
 type Manifest = Readonly<Record<'dependencies' | 'devDependencies', Readonly<Record<string, string>>>>;
 
 /** The `skip` value for a test that needs this release: false if the git history contains it, otherwise the result of `missing`. */
 export function withoutRelease({ commit }: Release): string | false {
   const { status } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: repository });
-  return status !== 0 && missing(`commit ${commit} (git fetch --unshallow)`);
+  return systemOnly || (status !== 0 && missing(`commit ${commit} (git fetch --unshallow)`));
 }
 
 /** Extracts the release into a temporary folder, which the caller must remove. `main` is the release's `mini-dynamo` entry script. */

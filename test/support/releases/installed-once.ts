@@ -6,13 +6,14 @@ import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
 
+import { npmCommand } from '../../../bin/runtime.mjs';
+
 const installMsMax = 600_000;
 const cache = path.join(import.meta.dirname, '../../../node_modules/.cache');
 
 /** Runs npm in a folder, and resolves to its output. */
 export async function npm(cwd: string, ...words: readonly string[]): Promise<string> {
-  const shell = process.platform === 'win32';
-  const { stdout } = await promisify(execFile)('npm', words, { cwd, timeout: installMsMax, shell });
+  const { stdout } = await promisify(execFile)(...npmCommand(words), { cwd, timeout: installMsMax });
   return stdout.trim();
 }
 

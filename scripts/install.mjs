@@ -1,0 +1,31 @@
+/**
+ * `npm run setup`: installs the packages that a checkout needs to run and to build. `--tooling` adds those of the checks, the tests and the
+ * benchmarks (`tooling/package.json`). This runs on the machine's own Node, and no package's install script runs.
+ */
+
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { npmCommand } from '../bin/runtime.mjs';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+const isInstalled = existsSync(`${root}node_modules/.package-lock.json`);
+const hasTooling = existsSync(`${root}node_modules/mini-dynamo-tooling`);
+const workspaces =
+  hasTooling || process.argv.includes('--tooling') ? [] : ['--workspace=runtime', '--include-workspace-root'];
+// `npm ci` would first empty node_modules, from which the nodes of `make up` may be running.
+const verb = isInstalled ? ['install', '--no-save'] : ['ci'];
+const words = [
+  ...verb,
+  ...workspaces,
+  '--include=dev',
+  '--ignore-scripts',
+  '--no-audit',
+  '--no-fund',
+  '--loglevel=error',
+];
+
+const { status, error } = spawnSync(...npmCommand(words), { cwd: root, stdio: ['ignore', 2, 2] });
+if (error !== undefined) console.error(`npm did not start: ${error.message}`);
+if (status === 0) await import('./link-runtime.mjs');
+else process.exitCode = 1;

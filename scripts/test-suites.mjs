@@ -1,0 +1,61 @@
+/**
+ * Assigns each test file to `make test` or `make test-system`, by what the file needs and never by how long it takes.
+ *
+ * `make test` has every test under `src`, and all others that need only Node. `make test-system` has the files listed here, and any file
+ * that declares another need through `test/support/skips.ts`. An end-to-end file of that second kind is in both: `make test` leaves out
+ * its tests that have such a need, and `make test-system` runs it whole.
+ */
+
+import { globSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+
+/** @typedef {'node' | 'system' | 'all'} Scope the tests of `make test`, of `make test-system`, or of both */
+
+/** The globs of each suite. Slow files come first, so that all test processes finish at about the same time. */
+const suites = {
+  unit: ['test/!(e2e)/**/*.test.ts', 'src/sim/**/*.test.ts', '{src,benchmark}/**/*.test.ts'],
+  e2e: [
+    'test/e2e/{bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,runbooks,upgrade}.test.ts',
+    'test/e2e/**/*.test.ts',
+  ],
+};
+
+/** The files of which no test belongs to `make test`, by the reason. */
+const systemFiles = {
+  'other programs': [
+    'test/e2e/{alerts,bench,console,playground,reload-and-join}.test.ts',
+    'test/e2e/redis-{collections,streams,transactions}.test.ts',
+  ],
+  'network namespaces': ['test/e2e/{client-failover,high-availability,real-faults,runbooks}.test.ts'],
+  'earlier releases': ['test/e2e/upgrade.test.ts', 'test/simulation/{former-release,node-versions}.test.ts'],
+  packaging: ['test/{deploy,docker}/*.test.ts', 'test/package/!(scripts).test.ts'],
+  'the exhaustive model': ['test/model/model.test.ts'],
+};
+
+const declaredNeed = /\b(?:withoutProgram|withoutRelease|withoutBrowser|systemOnly)\b|\bmissing\b.*skips\.ts/;
+const root = path.join(import.meta.dirname, '..');
+
+/**
+ * The files of a suite that belong to a scope, relative to the repository and with forward slashes.
+ * @param {keyof typeof suites} suite
+ * @param {Scope} scope
+ */
+export function listSuite(suite, scope) {
+  const files = matching(suites[suite]);
+  if (scope === 'all') return files;
+  const listed = new Set(matching(Object.values(systemFiles).flat()));
+  /** @param {string} file */
+  const needsMore = (file) =>
+    listed.has(file) ||
+    (!file.startsWith('src/') && declaredNeed.test(readFileSync(path.join(root, file), 'utf8')));
+  if (scope === 'system') return files.filter(needsMore);
+  return files.filter((file) => (suite === 'e2e' ? !listed.has(file) : !needsMore(file)));
+}
+
+/** @param {readonly string[]} globs */
+function matching(globs) {
+  const files = globs.flatMap((glob) =>
+    globSync(glob, { cwd: root, exclude: ['**/node_modules'] }).toSorted(),
+  );
+  return [...new Set(files.map((file) => file.replaceAll(path.sep, '/')))];
+}
