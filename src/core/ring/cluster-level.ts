@@ -59,6 +59,8 @@ export const levelFor = {
   cacheTotals: 5,
   /** Fields of a Redis hash can expire individually. */
   fieldExpiries: 5,
+  /** A read can ask for the size of a large record instead of the record, so that the coordinator can reserve memory first. */
+  boundedReads: 6,
   /** Compaction drops the value of an expired version, and keeps the version itself. */
   strippedValues: 6,
   /** The version history of a contended key is longer. */

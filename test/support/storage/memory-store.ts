@@ -48,6 +48,11 @@ export class MemoryStore implements ModelledStore {
     return this.#own.get(keyText(key));
   }
 
+  /** Records are in memory, so reading one needs no more of it. */
+  recordBytes(): number {
+    return 0;
+  }
+
   digest(key: Uint8Array): VersionDigest | undefined {
     return this.get(key)?.version;
   }
