@@ -20,6 +20,20 @@ test('a client is given the hosts by which it can reach the nodes', async (conte
   }
 });
 
+test('an IP address is reported unchanged, even to a client that arrives through the gateway', async (context) => {
+  const addressed = ['10.0.0.1', 'fd00::2'].map((host, index) => ({
+    ids: [`n${index + 1}`],
+    host,
+    port: 9_001,
+  }));
+  const harness = await startRedisHarness(context, { members: addressed, machineHost: '127.0.0.1' });
+  assert.deepEqual((await harness.ask('CLUSTER', 'NODES')).match(/\S+(?=@)/g), [
+    '10.0.0.1:9001',
+    'fd00::2:9001',
+  ]);
+  assert.match(await harness.ask('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster'), /\n10\.0\.0\.1\r/);
+});
+
 test('a node without a quorum reports state ok, so that clients send commands and get errors', async (context) => {
   const harness = await startRedisHarness(context, { members });
   harness.node.readyNow = { ready: false, read: false, write: false, message: 'down: n2' };

@@ -1,6 +1,7 @@
 /** The address and the id under which Redis clients know a node. */
 
 import { createHash } from 'node:crypto';
+import { isIP } from 'node:net';
 import type { ClusterMember } from './cluster-slots.ts';
 
 /** The remote and local addresses of a client's connection, as `host:port`. */
@@ -15,11 +16,13 @@ export function reachable(
   member: ClusterMember,
   { server, address, localAddress }: ClientRoute,
 ): ClusterMember {
+  const isWildcard = /^(?:|0\.0\.0\.0|::)$/.test(member.host);
   // If the client runs on the container's host machine, it can't resolve container names. It reaches the containers through their ports on
-  // localhost.
-  if (hostOf(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
+  // localhost. An IP address is never replaced: with host networking, the gateway is a router, and its clients are on other machines.
+  const isContainerName = isWildcard || isIP(member.host) === 0;
+  if (isContainerName && hostOf(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
   // If a node listens on all interfaces, advertise the address to which the client has connected.
-  return /^(?:|0\.0\.0\.0|::)$/.test(member.host) ? { ...member, host: hostOf(localAddress) } : member;
+  return isWildcard ? { ...member, host: hostOf(localAddress) } : member;
 }
 
 /** Converts a node id to the Redis Cluster format of 40 hexadecimal digits. */
