@@ -291,6 +291,8 @@ const conditions = fc
         };
         return [
           { ...condition, naming },
+          { ...condition, naming: { ...naming, isForced: true, sentinelPort: 65_535 } },
+          { ...condition, naming: { ...naming, reachesHome: true } },
           { ...condition, naming, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
         ];
       }),

@@ -21,7 +21,9 @@
  *                 u32 records to hand over · optionally `lag` or, from level 5, `parts` (told apart by their length)
  *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions
  *   parts         u8 flags that say which fields follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming
- *   naming        the Sentinel master: u8 flags: 1 `seesNamed`, 2 `isFit`, 4 `isAsked` · u48 term · u8 length · node id, or none
+ *   naming        the Sentinel master: u8 flags: 1 `seesNamed`, 2 `isFit`, 4 `isAsked`, 8 `isForced`, 16 `reachesHome`,
+ *                 32 a port follows · u48 term · u8 length · node id, or none · optional u16 Sentinel port
+ *                 (nodes that don't know the last three flags ignore them, and the port)
  *   refused (134) u8 code length · code · message (UTF-8)
  *
  * `Ping`, `NodeCondition` and `Naming` in messages.ts explain the fields and flags. The other message kinds
@@ -71,6 +73,7 @@ const conditionBytes = 19;
 const regionLagBytes = 8;
 const confirmedBytes = 6;
 const namingFixedBytes = 8;
+const portBytes = 2;
 /** The lag that is sent for a region whose initial sync has not finished. Longer lags are capped at this value. */
 const unknownLagMs = 0xffff_ffff;
 const kinds = { ping: 1, pong: 129, refused: 134 } as const;
@@ -188,8 +191,10 @@ function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint
   }
   if (confirmedMs !== undefined) writer.uint48(confirmedMs);
   if (naming !== undefined) {
-    writer.uint8(bitsOf(naming.seesNamed, naming.isFit, naming.isAsked)).uint48(naming.term);
-    shortText.write(writer, naming.named ?? '');
+    const { seesNamed, isFit, isAsked, isForced = false, reachesHome = false, sentinelPort } = naming;
+    writer.uint8(bitsOf(seesNamed, isFit, isAsked, isForced, reachesHome, sentinelPort !== undefined));
+    shortText.write(writer.uint48(naming.term), naming.named ?? '');
+    if (sentinelPort !== undefined) writer.uint16(sentinelPort);
   }
   return writer.frame;
 }
@@ -204,7 +209,8 @@ function optionalBytesOf(condition: NodeCondition): number {
     Number(hasParts(condition)) +
     (regionLag === undefined ? 0 : regionLagBytes) +
     (confirmedMs === undefined ? 0 : confirmedBytes) +
-    (naming === undefined ? 0 : namingFixedBytes + (naming.named?.length ?? 0))
+    (naming === undefined ? 0 : namingFixedBytes + (naming.named?.length ?? 0)) +
+    (naming?.sentinelPort === undefined ? 0 : portBytes)
   );
 }
 
@@ -251,7 +257,16 @@ function decodeOptionalParts(
 function decodeNaming(reader: FieldReader): Naming {
   const [flags, term, id] = [reader.uint8(), reader.uint48(), shortText.read(reader)];
   const named = id === '' ? undefined : nodeIdIn(id);
-  return { term, named, seesNamed: (flags & 1) !== 0, isFit: (flags & 2) !== 0, isAsked: (flags & 4) !== 0 };
+  return {
+    term,
+    named,
+    seesNamed: (flags & 1) !== 0,
+    isFit: (flags & 2) !== 0,
+    isAsked: (flags & 4) !== 0,
+    ...((flags & 8) === 0 ? {} : { isForced: true }),
+    ...((flags & 16) === 0 ? {} : { reachesHome: true }),
+    ...((flags & 32) === 0 ? {} : { sentinelPort: reader.uint16() }),
+  };
 }
 
 function decodeRegionLag(reader: FieldReader): RegionLag {

@@ -92,8 +92,9 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       opened.add(await disk.lock());
       await refuseNewerFormats(disk);
       await checkCluster(disk, settings);
-      // The client address that workers share (`sharedListen`) is not checked, because other workers may already be listening on it.
-      for (const address of [settings.listen, settings.peerListen]) {
+      // The addresses that workers share are not checked, because other workers may already be listening on them.
+      const sentinelListen = settings.workers === 1 ? settings.sentinel?.listen : undefined;
+      for (const address of [settings.listen, settings.peerListen, sentinelListen]) {
         if (address !== undefined) await refuseTaken(address);
       }
       await copies.removeAll();

@@ -23,6 +23,7 @@ import { requestMemoryOf } from '../frontends/recent/request-memory.ts';
 import { prepareScripts } from '../frontends/redis/command-table.ts';
 import { createRedisFrontend, type RedisFrontendConfig } from '../frontends/redis/redis-server.ts';
 import { compileLua } from '../frontends/redis/scripts/lua-machine.ts';
+import { SentinelPort } from '../frontends/redis/sentinel/sentinel-port.ts';
 import { certificateRefusals, plainRefusals } from '../frontends/tls-wanted.ts';
 import { containerGateway } from '../platform/network/container-gateway.ts';
 import {
@@ -76,6 +77,13 @@ interface NodePortsOptions {
 }
 
 type ReadCredentials = (options: TlsCredentialsOptions) => TlsCredentials;
+
+/** Binds an address, and resolves to the port that was bound. */
+type ListenOn = (
+  address: Address,
+  protocolsOf: (port: () => SharedPort) => readonly PortProtocol[],
+  reusePort?: boolean,
+) => Promise<number>;
 
 export class NodePorts {
   readonly #options: NodePortsOptions;
@@ -194,7 +202,7 @@ export class NodePorts {
         memory,
         mayFlush: settings.redisFlush,
         transactions: settings.redisTransactions,
-        machineHost: containerGateway(),
+        machineHost: machineHostOf(settings),
         tracing: this.#options.tracing,
         get members() {
           return redisMembers(nodes());
@@ -226,24 +234,7 @@ export class NodePorts {
     opened.add(() => frontend.stop());
     this.#answerLast = () => Promise.all([frontend.stop(), redis.stop()]);
 
-    const listenOn = async (
-      address: Address,
-      protocolsOf: (port: () => SharedPort) => readonly PortProtocol[],
-      reusePort = false,
-    ): Promise<number> => {
-      const protocols = protocolsOf(() => port);
-      const port: SharedPort = new SharedPort({
-        ...address,
-        protocols,
-        reusePort,
-        clock,
-        observer: counters,
-      });
-      const chosen = await port.listen();
-      openPorts.push(port);
-      opened.add(() => Promise.resolve(port.close()));
-      return chosen;
-    };
+    const listenOn = this.#listenerFor(opened, openPorts);
     const served: readonly PortProtocol[] = [
       {
         claims: (_, firstBytes) => redis.claims(firstBytes),
@@ -257,13 +248,50 @@ export class NodePorts {
     const port = await listenOn(this.#listen, (port) => this.#forClients(served, port, peers));
     this.#listen = { ...this.#listen, port };
     if (peerListen !== undefined) await listenOn(peerListen, () => transport.protocols);
-    if (sharedListen !== undefined && sharesPort(settings, observer)) {
-      await listenOn(
-        sharedListen,
-        (port) => this.#forClients(served, port, []),
-        canReusePort(process.platform, process.versions.node),
-      );
-    }
+    if (sharedListen !== undefined && !sharesPort(settings, observer)) return;
+    if (sharedListen !== undefined)
+      await listenOn(sharedListen, (port) => this.#forClients(served, port, []), reusesPorts(settings));
+    await this.#openSentinelPort(node, opened, listenOn);
+  }
+
+  async #openSentinelPort(node: DynamoNode, opened: ClosingOrder, listenOn: ListenOn): Promise<void> {
+    const { settings } = this.#options;
+    if (settings.sentinel === undefined) return;
+    const members = (): RedisFrontendConfig['members'] => redisMembers(this.#nodes());
+    const sentinel = new SentinelPort({
+      ...settings.sentinel,
+      node,
+      members,
+      access: this.#access,
+      machineHost: machineHostOf(settings),
+      observer: this.#counters,
+      downAfterMs: settings.config.timing.peerDownAfterMs,
+    });
+    opened.add(() => sentinel.stop());
+    const sentinelPort = await listenOn(
+      settings.sentinel.listen,
+      (port) => this.#forClients(sentinel.protocols, port, []),
+      reusesPorts(settings),
+    );
+    node.naming.advertise(sentinelPort);
+  }
+
+  /** Returns the function that opens the ports of one incarnation. It adds each port to `openPorts`. */
+  #listenerFor(opened: ClosingOrder, openPorts: SharedPort[]): ListenOn {
+    return async (address, protocolsOf, reusePort = false) => {
+      const protocols = protocolsOf(() => port);
+      const port: SharedPort = new SharedPort({
+        ...address,
+        protocols,
+        reusePort,
+        clock: this.#options.clock,
+        observer: this.#counters,
+      });
+      const chosen = await port.listen();
+      openPorts.push(port);
+      opened.add(() => Promise.resolve(port.close()));
+      return chosen;
+    };
   }
 
   /**
@@ -319,6 +347,15 @@ function sharesPort({ node, listen }: ServeSettings, observer: Observer): boolea
     `workers can't share a port on this system with Node ${process.versions.node}, so ${only}`,
   );
   return false;
+}
+
+/** Whether the workers of this node all bind its client port and its Sentinel port. */
+function reusesPorts({ sharedListen }: ServeSettings): boolean {
+  return sharedListen !== undefined && canReusePort(process.platform, process.versions.node);
+}
+
+function machineHostOf({ rewritesAddresses }: ServeSettings): string | undefined {
+  return rewritesAddresses ? containerGateway() : undefined;
 }
 
 /** The settings to send to a new node that joins through this node, and the files that the new node must have. */

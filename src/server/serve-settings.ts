@@ -42,6 +42,12 @@ export interface ServeOptions {
   readonly config?: string;
   readonly listen?: Address;
   readonly peerListen?: Address;
+  /** The address of the Sentinel port; false or absent for none. */
+  readonly sentinelListen?: Address | false;
+  readonly sentinelAuth?: 'optional' | 'required';
+  readonly sentinelMasters?: readonly string[];
+  /** False makes a node in a container report the same addresses to clients on the container's host as to other clients. */
+  readonly addressRewrite?: boolean;
   readonly dataDir?: string;
   readonly durability?: Durability;
   readonly engine?: Engine;
@@ -77,6 +83,10 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   readonly peerListen: Address | undefined;
   /** The client address that all workers of the node share; undefined for a single-process node. */
   readonly sharedListen: Address | undefined;
+  /** The Sentinel port, which all workers of the node share; undefined if the node has none. */
+  readonly sentinel: SentinelSettings | undefined;
+  /** Whether clients on the host of this node's container are told to use 127.0.0.1 instead of container names. */
+  readonly rewritesAddresses: boolean;
   /** The number of worker processes. */
   readonly workers: number;
   readonly dataDirectory: string;
@@ -84,6 +94,13 @@ export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> 
   readonly nodesFile: string | undefined;
   /** True for a single node without a nodes file. */
   readonly standalone: boolean;
+}
+
+export interface SentinelSettings {
+  readonly listen: Address;
+  readonly needsLogin: boolean;
+  /** The master names to list in addition to `mymaster` and the cluster's name. */
+  readonly masterNames: readonly string[];
 }
 
 export type WorkerCount = number | 'auto';
@@ -338,6 +355,8 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
     listed: undefined,
     joined: undefined,
     ...listening,
+    sentinel: sentinelSettings(options, settings, listening),
+    rewritesAddresses: options.addressRewrite ?? true,
     workers: workersOfNode(settings, node).length,
     dataDirectory: workerDirectory(root, worker?.number ?? 1),
     durability: options.durability ?? settings.durability,
@@ -351,6 +370,28 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
     ],
     standalone: path === undefined,
   };
+}
+
+/** These settings are not in the nodes file, because earlier releases refuse fields that they don't know, which would prevent a rollback. */
+function sentinelSettings(
+  { sentinelListen: listen = false, sentinelAuth, sentinelMasters = [] }: ServeOptions,
+  { users }: ClusterSettings,
+  listening: Listening,
+): SentinelSettings | undefined {
+  if (listen === false) return undefined;
+  const overlaps = (other: Address | undefined): boolean =>
+    other?.port === listen.port &&
+    (other.host === listen.host || [other, listen].some((each) => localAddressOf(each).host !== each.host));
+  if (listen.port === 0 || Object.values(listening).some(overlaps)) {
+    throw new UsageFailure(
+      `--sentinel-listen needs a fixed port of its own, such as 26379, not ${listen.port}.`,
+    );
+  }
+  const needsLogin = sentinelAuth === 'required';
+  if (needsLogin && users === undefined) {
+    throw new UsageFailure('--sentinel-auth required needs users: create one with mini-dynamo user add.');
+  }
+  return { listen, needsLogin, masterNames: sentinelMasters };
 }
 
 /** Warns if other machines can reach the node without authentication, or impersonate a peer. */

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Member, NodeId } from '../../src/core/config.ts';
+import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
@@ -10,6 +11,7 @@ import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';
 import type { SimCluster } from '../../src/sim/sim-cluster.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
 import { pushedTo, SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
+import { playInRegions } from '../support/sim/two-regions.ts';
 
 class Stage {
   readonly world: World;
@@ -163,6 +165,7 @@ test('a node is still named when two of nine are down, and so none is ready', as
     for (const id of lost) stage.node(id).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.keep(stage.others(...lost), 3_000, named);
     assert.equal(stage.node(named).api?.readiness().ready, false);
+    for (const { api } of stage.others(...lost)) assert.equal(api?.naming.problem(), undefined);
   });
 });
 
@@ -199,6 +202,83 @@ test('a node without a quorum disconnects its clients, but only where Sentinel i
   await inMacrotask(() => runWorld({ seed: 1 }, body));
 });
 
+for (const nodes of [3, 9]) {
+  test(`forced failovers move the master through all ${nodes} nodes, and each former master disconnects its clients once`, async () => {
+    await play({ nodes }, async (stage, first) => {
+      const naming = stage.node('n2').api?.naming ?? assert.fail();
+      const hungUp: string[] = [];
+      for (const node of stage.cluster.nodes) stage.connect(node).session.hangUp = () => hungUp.push(node.id);
+      const former: NodeId[] = [];
+      let named = first;
+      while (former.length < nodes) {
+        const { term } = naming;
+        assert.deepEqual([naming.failOver(), naming.failOver()], ['started', 'in-progress']);
+        former.push(named);
+        named = await stage.agree(stage.cluster.nodes, 200, named);
+        await stage.keep(stage.cluster.nodes, 1_500, named);
+        assert.ok(naming.term > term);
+        assert.deepEqual(hungUp, former);
+      }
+      assert.equal(new Set(former).size, nodes);
+    });
+  });
+}
+
+test('a forced failover skips unhealthy nodes, and is refused without a quorum', async () => {
+  await play({ nodes: 3 }, async (stage, named) => {
+    const naming = stage.node(named).api?.naming ?? assert.fail();
+    const [lost, other] = stage.others(named);
+    lost?.crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.world.sleep(1e6);
+    assert.deepEqual(naming.healthy, [named, other?.id]);
+    assert.equal(naming.failOver(), 'started');
+    assert.equal(await stage.agree(stage.others(lost?.id ?? ''), 200, named), other?.id);
+    other?.crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.world.sleep(1e6);
+    assert.equal(naming.failOver(), 'no-successor');
+  });
+});
+
+test('the term keeps rising across a restart of the whole cluster', async () => {
+  await play({ nodes: 3 }, async (stage) => {
+    const { cluster } = stage;
+    stage.node('n1').api?.naming.failOver();
+    const before = stage.node('n1').api?.naming.term ?? assert.fail();
+    for (const node of cluster.nodes) node.crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.world.sleep(2e6);
+    assert.ok(await cluster.startAll(60e6));
+    await stage.agree(cluster.nodes, 1_000);
+    for (const { api } of cluster.nodes) assert.ok((api?.naming.term ?? 0) > before);
+  });
+});
+
+test('a follower node that alone has lost its link to the home region is not named, but an outage of that region moves no client', () =>
+  playInRegions({}, async (regions) => {
+    const { world, eu, us } = regions;
+    await regions.join();
+    const stage = new Stage(world, us);
+    const named = await stage.agree(us.nodes, 1_000);
+    // A node serves forwarded Redis commands once it has a Redis frontend.
+    for (const node of eu.nodes) stage.connect(node);
+    let hangUps = 0;
+    for (const node of us.nodes) stage.connect(node).session.hangUp = () => hangUps++;
+    regions.cut();
+    await stage.keep(us.nodes, 15_000, named);
+    regions.mend();
+    await stage.keep(us.nodes, 15_000, named);
+    assert.equal(hangUps, 0);
+
+    eu.network.partition([named], idsOf(eu.nodes));
+    const next = await stage.agree(us.nodes, 7_000, named);
+    await stage.keep(us.nodes, 3_000, next);
+    assert.match(stage.node(named).api?.naming.problem() ?? '', /home region/);
+    assert.ok(hangUps > 0);
+    assert.equal(await stage.connect(stage.node(next)).ask('INCR counter'), 1);
+    regions.mend();
+    await regions.until(() => stage.node(next).api?.naming.healthy.length === 3);
+    assert.equal(await stage.agree(us.nodes, 0), next);
+  }));
+
 test('workers name a node whose workers are all healthy, if there is one', async () => {
   const members = ['a', 'b', 'c'].flatMap((node) =>
     [node, `${node}-2`].map((id) => ({ id: id as NodeId, node: node as NodeId, zone: node, weight: 1 })),
@@ -218,6 +298,7 @@ test('below level 5 nothing new is sent, and all name the first node that is up'
   await play({ nodes: 5, config: { foundingLevel: 4, upgrade: 'manual' } }, async (stage, named) => {
     const { cluster } = stage;
     assert.equal(named, 'n1');
+    assert.equal(stage.node('n2').api?.naming.failOver(), 'level-too-low');
     const events = await stage.follow(stage.node('n1'));
     cluster.network.beforeSend = (_, frame) =>
       assert.doesNotMatch(JSON.stringify(decodeMessage(frame)), /naming|rumours/);
@@ -230,6 +311,6 @@ test('below level 5 nothing new is sent, and all name the first node that is up'
     await stage.world.sleep(1e6);
     const upgraded = stage.node('n3').api?.members.upgrade();
     await stage.keep(cluster.nodes, 3_000, 'n1');
-    assert.equal((await upgraded)?.level, 5);
+    assert.equal((await upgraded)?.level, latestLevel);
   });
 });

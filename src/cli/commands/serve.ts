@@ -77,6 +77,34 @@ export const serveCommand = withExamples(
       "address to bind for peers (default: the node's peerAddr)",
       parseListen,
     )
+    .addOption(
+      new Option(
+        '--sentinel-listen <host:port>',
+        'address to bind for Redis Sentinel clients, such as :26379',
+      )
+        .env('MINI_DYNAMO_SENTINEL_LISTEN')
+        .argParser((text) => text.trim() !== '' && parseListen(text.trim())),
+    )
+    .addOption(
+      new Option(
+        '--sentinel-auth <mode>',
+        'whether clients of the Sentinel port must log in (default: optional)',
+      )
+        .env('MINI_DYNAMO_SENTINEL_AUTH')
+        .choices(['optional', 'required']),
+    )
+    .addOption(
+      new Option(
+        '--sentinel-masters <names>',
+        'more master names for the Sentinel port to list, separated by commas',
+      )
+        .env('MINI_DYNAMO_SENTINEL_MASTERS')
+        .argParser(parseMasterNames),
+    )
+    .option(
+      '--no-address-rewrite',
+      "in a container: never report 127.0.0.1 instead of a node's host name to Redis clients",
+    )
     .option('-d, --data-dir <folder>', 'where this node keeps its data (default: data/<id>)')
     .option(
       '--join <host:port>',
@@ -289,6 +317,7 @@ function announce(settings: ServeSettings, running: RunningNode, observer: Obser
   const { n, r, w } = config.quorum;
   observer.log('info', 'node.started', `${config.id} serves ${formatAddress(running.address)}`, {
     cluster: config.clusterName,
+    ...(settings.sentinel && { sentinel: formatAddress(settings.sentinel.listen) }),
     data: dataDirectory,
     durability: formatDurability(durability),
     n,
@@ -375,6 +404,15 @@ function parseListen(text: string): Address {
   const parsed = parseListenAddress(text);
   if (!parsed.ok) throw new InvalidArgumentError(`It must be ${parsed.allowed}.`);
   return parsed.address;
+}
+
+function parseMasterNames(text: string): readonly string[] {
+  const names = text
+    .split(',')
+    .map((name) => name.trim())
+    .filter((name) => name !== '');
+  if (names.every((name) => /^[!-~]{1,128}$/.test(name))) return names;
+  throw new InvalidArgumentError('Each name must have at most 128 ASCII characters, and no spaces.');
 }
 
 function parseDurabilityOption(text: string): Durability {

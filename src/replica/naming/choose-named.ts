@@ -12,7 +12,7 @@ import { fewestOwners } from '../../core/quorum.ts';
 import { holdersIn, type PlacementTable } from '../../core/ring/placement.ts';
 import type { Naming } from '../../protocol/messages.ts';
 
-export type Choice = Pick<Naming, 'term' | 'named' | 'seesNamed'>;
+export type Choice = Pick<Naming, 'term' | 'named' | 'seesNamed' | 'isForced'>;
 
 export interface NamingView {
   /**
@@ -23,17 +23,33 @@ export interface NamingView {
   /** The choices of the peers that are up. */
   readonly heard: readonly Choice[];
   readonly hasQuorum: boolean;
+  /** The lowest number for a new term. Terms are not persisted, so a clock keeps them rising across a restart of the whole cluster. */
+  readonly termMin?: number;
 }
 
 export const noChoice: Choice = { term: 0, named: undefined, seesNamed: false };
 
 /** Computes this node's next choice from its current choice and those of its peers. */
-export function chooseNamed(own: Choice, { members, heard, hasQuorum }: NamingView): Choice {
+export function chooseNamed(own: Choice, { members, heard, hasQuorum, termMin = 0 }: NamingView): Choice {
   const healthy = healthyNodes(members);
-  const { term, named } = heard.reduce((best, each) => (outranks(each, best) ? each : best), own);
-  const kept = { term, named, seesNamed: named !== undefined && healthy.includes(named) };
+  const { term, named, isForced } = heard.reduce((best, each) => (outranks(each, best) ? each : best), own);
+  const seesNamed = named !== undefined && healthy.includes(named);
+  const kept = { term, named, seesNamed, ...(isForced === true && { isForced }) };
   if (isConfirmed(kept, heard) || !hasQuorum || healthy[0] === undefined) return kept;
-  return { term: term + 1, named: healthy[0], seesNamed: true };
+  return { term: Math.max(term + 1, termMin), named: healthy[0], seesNamed: true };
+}
+
+/**
+ * Starts a term that names the next healthy node in order of ids, although the named node may be healthy. Returns undefined if there is no
+ * other healthy node, or no quorum.
+ */
+export function chooseSuccessor(
+  { term, named }: Choice,
+  { members, hasQuorum, termMin = 0 }: NamingView,
+): Choice | undefined {
+  const others = hasQuorum ? healthyNodes(members).filter((node) => node !== named) : [];
+  const next = others.find((node) => node > (named ?? '')) ?? others[0];
+  return next && { term: Math.max(term + 1, termMin), named: next, seesNamed: true, isForced: true };
 }
 
 /**
@@ -71,11 +87,11 @@ export function reachesQuorum(
  * The ids of the healthy nodes, sorted. A client may connect to any worker of a node, so nodes with an unhealthy worker are returned only
  * if no node is fully healthy.
  */
-function healthyNodes(members: NamingView['members']): readonly NodeId[] {
+export function healthyNodes(members: NamingView['members']): readonly NodeId[] {
   const impaired = new Set(members.filter(({ isFit }) => !isFit).map(({ node }) => node));
   const serving = members.filter(({ isFit }) => isFit).map(({ node }) => node);
   const whole = serving.filter((node) => !impaired.has(node));
-  return (whole.length > 0 ? whole : serving).toSorted();
+  return [...new Set(whole.length > 0 ? whole : serving)].toSorted();
 }
 
 function outranks(one: Choice, other: Choice): boolean {

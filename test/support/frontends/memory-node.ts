@@ -111,6 +111,12 @@ export class MemoryNode implements NodeApi {
     clusterName: 'shop',
     ask: () => this.id,
     follow: (listener) => listener.onNamed(this.id),
+    term: 1,
+    healthy: [],
+    problem: () => undefined,
+    failOver: () => 'no-successor',
+    advertise: () => {},
+    sentinelPortOf: () => undefined,
   };
   caches: CachesApi | undefined;
   readonly records = new Map<string, StoredRecord>();

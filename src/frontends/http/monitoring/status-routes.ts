@@ -61,8 +61,9 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
   const { node, paths, peerTls, clientTls, partsCounters, processFigures } = options;
   return [
     route('GET /health', 'none', ({ reply }) => healthAnswer(node, reply.requestHeaders.accept)),
-    route('GET /ready', 'none', () => {
-      const readiness = node.readiness();
+    route('GET /ready', 'none', ({ query }) => {
+      const readiness =
+        new URLSearchParams(query).get('keys') === 'most' ? readinessForMostKeys(node) : node.readiness();
       return json(readiness, readiness.ready ? 200 : 503);
     }),
     ringRoute(node),
@@ -103,6 +104,12 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     route('GET /debug/ring', 'monitor', ({ query }) => json(ringJson(node, keyOfQuery(query)))),
     route('GET /debug/peers', 'monitor', () => json(peersJson(node, peerTls?.(), clientTls))),
   ];
+}
+
+/** Readiness by Sentinel's rule of health. `read` and `write` still refer to all keys. */
+function readinessForMostKeys(node: NodeApi): ReturnType<NodeApi['readiness']> {
+  const [readiness, problem] = [node.readiness(), node.naming.problem()];
+  return { ...readiness, ready: problem === undefined, message: problem ?? readiness.message };
 }
 
 function healthAnswer(node: NodeApi, accept: string | undefined): Answer {

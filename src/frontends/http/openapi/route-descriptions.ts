@@ -144,6 +144,9 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   },
   'GET /ready': {
     summary: 'Whether this node can currently reach read and write quorums.',
+    query: z.object({
+      keys: text.describe('`most`: be ready if most keys have a quorum, rather than all keys'),
+    }),
     isProbe: true,
   },
   'GET /spare': { summary: 'Whether the cluster can tolerate stopping this node now.', isProbe: true },

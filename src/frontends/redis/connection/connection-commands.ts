@@ -1,7 +1,7 @@
 /** Connection commands, which take no key: `PING`, `HELLO`, `SELECT`, `QUIT` and others. */
 
 import type { Command, Scene } from '../command.ts';
-import { optionOf, quotedOf, wrongArguments, type Words } from '../command-words.ts';
+import { wrongArguments, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import { integerOf } from '../numbers.ts';
 import {
@@ -16,7 +16,7 @@ import {
 } from '../reply.ts';
 import { isInClusterMode, redisVersion } from '../admin/info.ts';
 import { setClientName } from './client-commands.ts';
-import { logIn } from './login-commands.ts';
+import { helloWithoutLogin, logIn, parseHello } from './login-commands.ts';
 import type { Session } from '../session.ts';
 
 const pong = simpleReply('PONG');
@@ -99,25 +99,7 @@ function select({ client, database }: Scene, words: Words): Reply {
 }
 
 function hello(session: Session, words: Words): Reply | Promise<Reply> {
-  let protocol = session.protocol;
-  let login: Words | undefined;
-  let name: Buffer | undefined;
-  if (words.length > 1) {
-    const version = integerOf(words[1], 'Protocol version');
-    if (version !== 2 && version !== 3) throw new CommandError('NOPROTO unsupported protocol version');
-    protocol = version;
-  }
-  for (let index = 2; index < words.length; index++) {
-    const option = optionOf(words[index]);
-    if (option === 'auth' && index + 2 < words.length) {
-      login = words.slice(index + 1, index + 3);
-      index += 2;
-    } else if (option === 'setname' && index + 1 < words.length) {
-      name = words[++index];
-    } else {
-      throw new CommandError(`ERR Syntax error in HELLO option '${quotedOf(words[index], 128)}'`, 'latin1');
-    }
-  }
+  const { protocol = session.protocol, login, name } = parseHello(words);
   const greet = (): Reply => {
     if (name !== undefined) setClientName(session, name);
     session.protocol = protocol;
@@ -128,12 +110,7 @@ function hello(session: Session, words: Words): Reply | Promise<Reply> {
     return answer instanceof Promise ? answer.then(greet) : greet();
   }
   const { users } = session.server.access;
-  if (users !== undefined && session.userOf(users) === undefined) {
-    throw new CommandError(
-      'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> ' +
-        '<pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
-    );
-  }
+  if (users !== undefined && session.userOf(users) === undefined) throw helloWithoutLogin();
   return greet();
 }
 

@@ -1,12 +1,20 @@
 /** `AUTH`: authenticates a connection. Users are defined in the nodes file, see `docs/operations/security.md#users`. */
 
+import type { Access } from '../../access/access.ts';
 import { textOfSecret } from '../../access/password-check.ts';
-import { defaultUser } from '../../access/users.ts';
+import { defaultUser, type User } from '../../access/users.ts';
 import type { Command } from '../command.ts';
-import { syntaxError, type Words } from '../command-words.ts';
+import { optionOf, quotedOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
-import { CommandError, okReply, type Reply } from '../reply.ts';
-import type { Session } from '../session.ts';
+import { integerOf } from '../numbers.ts';
+import { CommandError, okReply, type ProtocolVersion, type Reply } from '../reply.ts';
+
+/** The connection that logs in, on the client port or on the Sentinel port. */
+interface LoginClient {
+  readonly server: { readonly access: Access };
+  readonly host: string;
+  user: User | undefined;
+}
 
 export const loginCommands: readonly Command[] = [
   defineCommand(
@@ -27,7 +35,7 @@ export const loginCommands: readonly Command[] = [
  * Authenticates with a user name and password, or with only a password as the user `default`. Throws `CommandError` if the credentials are
  * wrong.
  */
-export function logIn(session: Session, words: Words): Reply | Promise<Reply> {
+export function logIn(session: LoginClient, words: Words): Reply | Promise<Reply> {
   const { access } = session.server;
   const { users } = access;
   const name = words.length === 1 ? defaultUser : textOfSecret(words[0]);
@@ -63,6 +71,44 @@ export function logIn(session: Session, words: Words): Reply | Promise<Reply> {
     }
   };
   return login instanceof Promise ? login.then(receive) : receive(login);
+}
+
+interface HelloOptions {
+  readonly protocol: ProtocolVersion | undefined;
+  /** The user name and the password. */
+  readonly login: Words | undefined;
+  readonly name: Buffer | undefined;
+}
+
+/** Parses the arguments of `HELLO`. Throws `CommandError`. */
+export function parseHello(words: Words): HelloOptions {
+  let protocol: ProtocolVersion | undefined;
+  let login: Words | undefined;
+  let name: Buffer | undefined;
+  if (words.length > 1) {
+    const version = integerOf(words[1], 'Protocol version');
+    if (version !== 2 && version !== 3) throw new CommandError('NOPROTO unsupported protocol version');
+    protocol = version;
+  }
+  for (let index = 2; index < words.length; index++) {
+    const option = optionOf(words[index]);
+    if (option === 'auth' && index + 2 < words.length) {
+      login = words.slice(index + 1, index + 3);
+      index += 2;
+    } else if (option === 'setname' && index + 1 < words.length) {
+      name = words[++index];
+    } else {
+      throw new CommandError(`ERR Syntax error in HELLO option '${quotedOf(words[index], 128)}'`, 'latin1');
+    }
+  }
+  return { protocol, login, name };
+}
+
+export function helloWithoutLogin(): CommandError {
+  return new CommandError(
+    'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> ' +
+      '<pass> option can be used to authenticate the client and select the RESP protocol version at the same time',
+  );
 }
 
 function wrongPassword(): CommandError {

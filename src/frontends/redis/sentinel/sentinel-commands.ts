@@ -1,16 +1,17 @@
 /**
- * The `SENTINEL` subcommands, which clients use to find a master. The cluster picks one healthy node (the "named node") and presents it as
+ * The `SENTINEL` subcommands of the client port, which clients use to find a master. The cluster picks one healthy node (the "named node") and presents it as
  * a master that has no replicas. Every node acts as a sentinel. Reply fields are strings, in the same order as in Redis, since Predis reads
  * them by position.
  */
 
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
-import { idOf, reachable } from '../cluster/member-address.ts';
+import { idOf } from '../cluster/member-address.ts';
 import type { Command } from '../command.ts';
 import type { Words } from '../command-words.ts';
-import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../reply.ts';
+import { arrayReply, textReply, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
 import { defineSubcommands } from '../subcommands.ts';
+import { addressFields, addressReply, entry, masterDown, sentinelFlags } from './sentinel-entries.ts';
 
 export const sentinelCommands: readonly Command[] = [
   defineSubcommands(
@@ -30,36 +31,29 @@ function masters(session: Session): Reply {
 
 function master(session: Session, words: Words): Reply {
   const named = ask(session, words);
-  // Reply with an error, so that clients try the next sentinel. If the reply were a master flagged `s_down`, node-redis would query this
-  // sentinel again.
-  if (named === undefined)
-    throw new CommandError(
-      'MASTERDOWN this sentinel cannot find a node that has a quorum; try another sentinel',
-    );
+  if (named === undefined) throw masterDown();
   return masterEntry(session, named, { kind: 'bulk', value: words[2] ?? Buffer.alloc(0) });
 }
 
 function masterAddress(session: Session, words: Words): Reply {
-  const named = ask(session, words);
-  if (named === undefined) return { kind: 'null-array' };
-  const { host, port } = reachable(named, session);
-  return arrayReply([textReply(host), textReply(String(port))]);
+  return addressReply(ask(session, words), session);
 }
 
 function sentinels(session: Session, words: Words): Reply {
   const { node, server } = session;
   ask(session, words);
-  const up = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
   const others = server.members.filter(({ ids }) => !ids.includes(node.id));
   return arrayReply(
-    others.map((member) => {
-      const flags = member.ids.some((id) => up.has(id)) ? 'sentinel' : 'sentinel,s_down,disconnected';
-      return entry(textReply(idOf(member)), { ...addressFields(session, member), flags });
-    }),
+    others.map((member) =>
+      entry(textReply(idOf(member)), {
+        ...addressFields(session, member),
+        flags: sentinelFlags(node, member),
+      }),
+    ),
   );
 }
 
-/** Returns an empty list, so clients configured to read from replicas fall back to the master. */
+/** Returns an empty list. Only the Sentinel port lists replicas. */
 function replicas(session: Session, words: Words): Reply {
   ask(session, words);
   return arrayReply([]);
@@ -80,16 +74,4 @@ function masterEntry(session: Session, named: ClusterMember, name: Reply): Reply
     'num-other-sentinels': length - 1,
     quorum: Math.floor(length / 2) + 1,
   });
-}
-
-type Fields = Readonly<Record<string, string | number>>;
-
-function addressFields(session: Session, member: ClusterMember): Fields {
-  const { host, port } = reachable(member, session);
-  return { ip: host, port, runid: idOf(member) };
-}
-
-function entry(name: Reply, fields: Fields): Reply {
-  const texts = Object.entries(fields).map(([field, value]) => [field, textReply(String(value))] as const);
-  return mapReply({ name, ...Object.fromEntries(texts) });
 }

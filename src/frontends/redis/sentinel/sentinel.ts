@@ -15,7 +15,7 @@ import { reachable, type ClientRoute } from '../cluster/member-address.ts';
 import { textReply, type Reply } from '../reply.ts';
 import { isSentinelChannel } from './sentinel-channels.ts';
 
-interface Client extends ClientRoute {
+export interface SentinelClient extends ClientRoute {
   readonly subscriptions: { readonly total: number; namesOf(kind: SubscriptionKind): readonly Buffer[] };
   push(reply: Reply): void;
   hangUp(reason: string): void;
@@ -24,8 +24,13 @@ interface Client extends ClientRoute {
 interface Server {
   readonly node: { readonly naming: NamingApi };
   readonly members: readonly ClusterMember[];
-  readonly sessions: ReadonlySet<Client>;
+  readonly sessions: ReadonlySet<SentinelClient>;
 }
+
+/** The port whose clients are served. The client port also carries data, and has no events about replicas. */
+type Port =
+  | { readonly kind: 'client' }
+  | { readonly kind: 'sentinel'; readonly masterNames: readonly string[] };
 
 /**
  * The maximum number of master names remembered for failover events. A limit is needed because unauthenticated clients can send any name.
@@ -38,27 +43,45 @@ const safeName = /^[!-~]{1,128}$/;
 
 export class Sentinel {
   readonly #server: Server;
+  readonly #port: Port;
   /** The master names that clients have queried, oldest first. */
   readonly #askedNames = new Set<string>();
-  readonly #askers = new WeakSet<Client>();
+  readonly #askers = new WeakSet<SentinelClient>();
   /** The node that was last presented as the master, and whether it still is. */
   #last: { readonly member: ClusterMember; readonly isNamed: boolean } | undefined;
 
-  constructor(server: Server) {
+  /** The replicas as last announced. */
+  #replicas: readonly ClusterMember[] = [];
+
+  constructor(server: Server, port: Port = { kind: 'client' }) {
     this.#server = server;
+    this.#port = port;
     server.node.naming.follow({
-      onNamed: (id) => this.#onNamed(id),
-      onUnfit: () => this.#disconnectClients(),
+      onNamed: (id) => {
+        this.#onNamed(id);
+        this.#announceReplicas();
+      },
+      onHealthy: () => this.#announceReplicas(),
+      ...(port.kind === 'client' && { onUnfit: () => this.#disconnectClients() }),
     });
+  }
+
+  /** The nodes that are presented as replicas of a master: all other healthy nodes. */
+  replicasOf(master: ClusterMember): readonly ClusterMember[] {
+    const healthy = new Set<string>(this.#server.node.naming.healthy);
+    return this.#server.members.filter(
+      (member) => !isSame(member, master) && member.ids.some((id) => healthy.has(id)),
+    );
   }
 
   /** The names that `SENTINEL MASTERS` lists. */
   get listedNames(): readonly string[] {
-    return [...new Set(['mymaster', this.#server.node.naming.clusterName])];
+    const more = this.#port.kind === 'sentinel' ? this.#port.masterNames : [];
+    return [...new Set(['mymaster', this.#server.node.naming.clusterName, ...more])];
   }
 
   /** Returns the node that is presented as the master, or undefined if there is none. Every master name maps to the same node. */
-  ask(client: Client, name?: string): ClusterMember | undefined {
+  ask(client: SentinelClient, name?: string): ClusterMember | undefined {
     this.#askers.add(client);
     if (name !== undefined && safeName.test(name)) {
       this.#askedNames.delete(name);
@@ -78,17 +101,39 @@ export class Sentinel {
     const member = next ?? last?.member;
     this.#last = member && { member, isNamed: next !== undefined };
     if (last === undefined) return;
-    const names = new Set([...this.listedNames, ...this.#askedNames]);
-    for (const client of this.#server.sessions) {
-      if (client.subscriptions.total === 0) continue;
+    this.#forSubscribers((client, name) => {
       const from = addressOf(last.member, client);
       const to = next && addressOf(next, client);
-      for (const name of names) {
-        // `+sdown` and `-sdown` are sent for node-redis, which does not listen to `+switch-master`.
-        if (last.isNamed) send(client, '+sdown', `master ${name} ${from}`);
-        else send(client, '-sdown', `master ${name} ${to}`);
-        if (to !== undefined && to !== from) send(client, '+switch-master', `${name} ${from} ${to}`);
+      // `+sdown` and `-sdown` are sent for node-redis, which does not listen to `+switch-master`.
+      if (last.isNamed) send(client, '+sdown', `master ${name} ${from}`);
+      else send(client, '-sdown', `master ${name} ${to}`);
+      if (to !== undefined && to !== from) send(client, '+switch-master', `${name} ${from} ${to}`);
+    });
+  }
+
+  /** Tells subscribers which replicas have been added or removed, so that clients that read from replicas query the list again. */
+  #announceReplicas(): void {
+    if (this.#port.kind !== 'sentinel' || this.#last?.isNamed !== true) return;
+    const master = this.#last.member;
+    const [before, now] = [this.#replicas, this.replicasOf(master)];
+    this.#replicas = now;
+    const events = [
+      ...without(now, before).map((member) => ({ channel: '+slave', member })),
+      ...without(before, [...now, master]).map((member) => ({ channel: '+sdown', member })),
+    ];
+    this.#forSubscribers((client, name) => {
+      for (const { channel, member } of events) {
+        const { host, port } = reachable(member, client);
+        send(client, channel, `slave ${host}:${port} ${host} ${port} @ ${name} ${addressOf(master, client)}`);
       }
+    });
+  }
+
+  /** Calls `announce` for each subscriber and each master name in use. */
+  #forSubscribers(announce: (client: SentinelClient, name: string) => void): void {
+    const names = new Set([...this.listedNames, ...this.#askedNames]);
+    for (const client of this.#server.sessions) {
+      if (client.subscriptions.total > 0) for (const name of names) announce(client, name);
     }
   }
 
@@ -103,12 +148,20 @@ export class Sentinel {
   }
 }
 
-function addressOf(member: ClusterMember, client: Client): string {
+function isSame(one: ClusterMember, other: ClusterMember): boolean {
+  return one.ids[0] === other.ids[0];
+}
+
+function without(members: readonly ClusterMember[], others: readonly ClusterMember[]): ClusterMember[] {
+  return members.filter((member) => !others.some((other) => isSame(member, other)));
+}
+
+function addressOf(member: ClusterMember, client: SentinelClient): string {
   const { host, port } = reachable(member, client);
   return `${host} ${port}`;
 }
 
-function send(client: Client, channel: string, text: string): void {
+function send(client: SentinelClient, channel: string, text: string): void {
   const name = Buffer.from(channel);
   const event = [textReply(channel), textReply(text)];
   if (client.subscriptions.namesOf('channels').some((each) => each.equals(name))) {

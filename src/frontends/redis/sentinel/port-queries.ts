@@ -1,0 +1,223 @@
+/**
+ * `SENTINEL`, `INFO` and `ROLE` on the Sentinel port. The named node is presented as the master, all other healthy nodes as its replicas,
+ * and every node that has a Sentinel port as a sentinel. Any master name is accepted.
+ */
+
+import { isNodeId } from '../../../core/config.ts';
+import { redisVersion } from '../admin/info.ts';
+import type { ClusterMember } from '../cluster/cluster-slots.ts';
+import { clusterIdOf, idOf, reachable } from '../cluster/member-address.ts';
+import { optionOf, type Words } from '../command-words.ts';
+import { arrayReply, CommandError, okReply, simpleReply, textReply, type Reply } from '../reply.ts';
+import { bySubcommand } from '../subcommands.ts';
+import {
+  addressFields,
+  addressReply,
+  entry,
+  isUp,
+  masterDown,
+  sentinelFlags,
+  type Fields,
+} from './sentinel-entries.ts';
+import type { SentinelServer, SentinelSession } from './sentinel-session.ts';
+
+export const sentinelCommand = bySubcommand<SentinelSession, Reply>(
+  'sentinel MASTERS | MASTER name | GET-MASTER-ADDR-BY-NAME name | SENTINELS name | REPLICAS name | SLAVES name | ' +
+    'CKQUORUM name | FAILOVER name | MYID',
+  {
+    masters,
+    master,
+    'get-master-addr-by-name': (session, words) => addressReply(ask(session, words), session),
+    sentinels,
+    replicas,
+    slaves: replicas,
+    ckquorum: checkQuorum,
+    failover: failOver,
+    myid: ({ server }) => textReply(ownId(server)),
+    ...Object.fromEntries(
+      ['monitor', 'remove', 'reset', 'set', 'config', 'flushconfig'].map((name) => [name, refuseSetting]),
+    ),
+  },
+);
+
+export function role({ server }: SentinelSession): Reply {
+  return arrayReply([textReply('sentinel'), arrayReply(server.sentinel.listedNames.map(textReply))]);
+}
+
+export function info(session: SentinelSession, words: Words): Reply {
+  const { server } = session;
+  const asked = words.slice(1).map(optionOf);
+  const isAll = asked.length === 0 || asked.some((name) => ['all', 'default', 'everything'].includes(name));
+  const sections: Readonly<Record<string, () => Fields>> = {
+    Server: () => ({
+      redis_version: redisVersion,
+      redis_mode: 'sentinel',
+      run_id: ownId(server),
+      tcp_port: session.localAddress.replace(/.*:/, ''),
+      uptime_in_seconds: Math.max(0, Math.floor((server.node.wallNow() - server.startedAtMs) / 1_000)),
+    }),
+    Clients: () => ({ connected_clients: server.sessions.size }),
+    Sentinel: () => sentinelSection(session),
+  };
+  const texts = Object.entries(sections)
+    .filter(([title]) => isAll || asked.includes(title.toLowerCase()))
+    .map(([title, fields]) =>
+      [`# ${title}`, ...Object.entries(fields()).map((pair) => pair.join(':')), ''].join('\r\n'),
+    );
+  return { kind: 'verbatim', text: texts.join('\r\n') };
+}
+
+function sentinelSection(session: SentinelSession): Fields {
+  const { server } = session;
+  const named = server.sentinel.ask(session);
+  const names = named === undefined ? [] : server.sentinel.listedNames;
+  const { host, port } = named === undefined ? { host: '', port: 0 } : reachable(named, session);
+  const counts = `slaves=${named && server.sentinel.replicasOf(named).length},sentinels=${otherSentinels(server).length + 1}`;
+  return {
+    sentinel_masters: names.length,
+    sentinel_tilt: 0,
+    sentinel_tilt_since_seconds: -1,
+    sentinel_running_scripts: 0,
+    sentinel_scripts_queue_length: 0,
+    sentinel_simulate_failure_flags: 0,
+    ...Object.fromEntries(
+      names.map((name, index) => [
+        `master${index}`,
+        `name=${name},status=ok,address=${host}:${port},${counts}`,
+      ]),
+    ),
+  };
+}
+
+function masters(session: SentinelSession): Reply {
+  const { sentinel } = session.server;
+  const named = sentinel.ask(session);
+  if (named === undefined) return arrayReply([]);
+  return arrayReply(sentinel.listedNames.map((name) => masterEntry(session, named, textReply(name))));
+}
+
+function master(session: SentinelSession, words: Words): Reply {
+  const named = ask(session, words);
+  if (named === undefined) throw masterDown();
+  return masterEntry(session, named, textReply(words[2]?.toString() ?? ''));
+}
+
+function masterEntry(session: SentinelSession, named: ClusterMember, name: Reply): Reply {
+  const { server } = session;
+  return entry(name, {
+    ...addressFields(session, named),
+    flags: 'master',
+    'down-after-milliseconds': server.downAfterMs,
+    'role-reported': 'master',
+    'config-epoch': server.node.naming.term,
+    'num-slaves': server.sentinel.replicasOf(named).length,
+    'num-other-sentinels': otherSentinels(server).length,
+    quorum: Math.floor(server.members.length / 2) + 1,
+  });
+}
+
+/** A node reads from a quorum whatever its role, so a client that reads from these replicas gets no stale data. */
+function replicas(session: SentinelSession, words: Words): Reply {
+  const { server } = session;
+  const named = ask(session, words);
+  if (named === undefined) return arrayReply([]);
+  const primary = reachable(named, session);
+  return arrayReply(
+    server.sentinel.replicasOf(named).map((member) => {
+      const { host, port } = reachable(member, session);
+      return entry(textReply(`${host}:${port}`), {
+        ...addressFields(session, member),
+        flags: 'slave',
+        'down-after-milliseconds': server.downAfterMs,
+        'role-reported': 'slave',
+        'master-link-down-time': 0,
+        'master-link-status': 'ok',
+        'master-host': primary.host,
+        'master-port': primary.port,
+        'slave-priority': 100,
+        'slave-repl-offset': 0,
+        'replica-announced': 1,
+      });
+    }),
+  );
+}
+
+function sentinels(session: SentinelSession, words: Words): Reply {
+  const { server } = session;
+  ask(session, words);
+  return arrayReply(
+    otherSentinels(server).map((member) =>
+      entry(textReply(idOf(member)), {
+        ...addressFields(session, member),
+        flags: sentinelFlags(server.node, member),
+        'down-after-milliseconds': server.downAfterMs,
+      }),
+    ),
+  );
+}
+
+/** Every node takes part in the choice of the master, so nodes without a Sentinel port count as usable too. */
+function checkQuorum(session: SentinelSession, words: Words): Reply {
+  const { node, members } = session.server;
+  const named = ask(session, words);
+  const usable = members.filter((member) => member.ids.includes(node.id) || isUp(node, member)).length;
+  const problem = node.naming.problem();
+  if (named === undefined || problem !== undefined) {
+    throw new CommandError(
+      `NOQUORUM ${usable} usable Sentinels. A failover is not possible: ${problem ?? 'no node is healthy'}`,
+    );
+  }
+  return simpleReply(`OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`);
+}
+
+function failOver(session: SentinelSession, words: Words): Reply {
+  const { access, node } = session.server;
+  const user = session.presentUser;
+  const request = { user: user?.name, address: session.host };
+  if (!access.isOpen && user?.isAdmin !== true) {
+    access.refused({ ...request, reason: 'SENTINEL FAILOVER without permission' });
+    throw new CommandError(
+      user === undefined
+        ? 'NOAUTH Authentication required.'
+        : `NOPERM User ${user.name} has no permissions to run the 'sentinel|failover' command`,
+    );
+  }
+  ask(session, words);
+  access.asked({ ...request, act: 'a Sentinel failover' });
+  switch (node.naming.failOver()) {
+    case 'started':
+      return okReply;
+    case 'in-progress':
+      throw new CommandError('INPROG Failover already in progress');
+    case 'no-successor':
+      throw new CommandError('NOGOODSLAVE No suitable replica to promote');
+    case 'level-too-low':
+      throw new CommandError(
+        'ERR SENTINEL FAILOVER needs compatibility level 5: finish the upgrade of the cluster',
+      );
+  }
+}
+
+function refuseSetting(_session: SentinelSession, words: Words): Reply {
+  throw new CommandError(
+    `ERR SENTINEL ${optionOf(words[1]).toUpperCase()} is not supported: this sentinel follows the members and settings of its cluster`,
+  );
+}
+
+function ask(session: SentinelSession, words: Words): ClusterMember | undefined {
+  return session.server.sentinel.ask(session, words[2]?.toString('latin1'));
+}
+
+/** The other nodes that have advertised a Sentinel port, with that port. */
+function otherSentinels({ node, members }: SentinelServer): readonly ClusterMember[] {
+  return members.flatMap((member) => {
+    const [port] = member.ids.filter(isNodeId).flatMap((id) => node.naming.sentinelPortOf(id) ?? []);
+    return port === undefined || member.ids.includes(node.id) ? [] : [{ ...member, port }];
+  });
+}
+
+/** All workers of a node share its Sentinel port, and so report the same id. */
+function ownId({ node, members }: SentinelServer): string {
+  const own = members.find(({ ids }) => ids.includes(node.id));
+  return own === undefined ? clusterIdOf(node.id) : idOf(own);
+}

@@ -1,0 +1,182 @@
+/**
+ * One connection to the Sentinel port. It runs one request at a time, since only a login ever has to wait.
+ *
+ * Clients need no login, so every connection has the limits that the client port applies before a login: small requests, a timeout for an
+ * incomplete request, and no further reading while replies are unread.
+ */
+
+import type { Socket } from 'node:net';
+import type { Observer } from '../../../ports/observer.ts';
+import type { ClientSocket } from '../../idle-connections.ts';
+import { optionOf, type Words } from '../command-words.ts';
+import type { ReplyEncoder } from '../protocol/reply-encoder.ts';
+import { ProtocolError, RequestParser } from '../protocol/request-parser.ts';
+import type { RedisLimits } from '../redis-limits.ts';
+import { CommandError, errorReply, type Reply } from '../reply.ts';
+import { runPortCommand } from './port-commands.ts';
+import type { SentinelSession } from './sentinel-session.ts';
+
+export type SentinelTimeouts = Pick<RedisLimits, 'stallMs' | 'readStallMs' | 'lingerMs'>;
+
+export interface SentinelConnectionContext {
+  readonly timeouts: SentinelTimeouts;
+  readonly encoder: ReplyEncoder;
+  readonly observer: Observer;
+}
+
+/** The same as for a client that has not logged in on the client port. */
+const requestBytesMax = 64 * 1024;
+/** A subscriber with more unsent bytes is disconnected. The events of one failover take a few kilobytes. */
+const unsentBytesMax = 256 * 1024;
+/** After this many requests, a pipelining client waits for the next event-loop tick, so that it can't delay the node's heartbeats. */
+const requestsPerTickMax = 32;
+
+export class SentinelConnection implements ClientSocket {
+  readonly #socket: Socket;
+  readonly #session: SentinelSession;
+  readonly #context: SentinelConnectionContext;
+  readonly #parser = new RequestParser({
+    lineBytesMax: requestBytesMax,
+    argumentsMax: 1_024,
+    argumentBytesMax: requestBytesMax,
+    requestBytesMax,
+  });
+  /** `waiting`: for a login, for the client to read its replies, or for the next tick. `ending`: no further request is accepted. */
+  #stage: 'reading' | 'waiting' | 'ending' = 'reading';
+  #isHalfClosed = false;
+  #usedAtMs: number;
+
+  constructor(socket: Socket, session: SentinelSession, context: SentinelConnectionContext) {
+    this.#socket = socket;
+    this.#session = session;
+    this.#context = context;
+    this.#usedAtMs = session.connectedAtMs;
+    session.push = (event) => this.#push(event);
+    session.hangUp = (reason) => this.#disconnect(reason);
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk));
+    socket.on('end', () => this.#onEnd());
+    socket.on('timeout', () => this.#disconnect(socket.writableNeedDrain ? 'not_reading' : 'silent'));
+    socket.on('error', () => this.#disconnect('socket_error'));
+  }
+
+  get idleSinceMs(): number | undefined {
+    return this.#session.subscriptions.total > 0 ? undefined : this.#usedAtMs;
+  }
+
+  destroy(): void {
+    this.#socket.destroy();
+  }
+
+  /** Closes the connection once the replies and events so far have been sent. */
+  end(): void {
+    if (this.#stage === 'ending' || this.#socket.destroyed) return;
+    this.#stage = 'ending';
+    // Discard the remaining input. Closing a socket with unread input resets the connection, and the client could lose the last reply.
+    const timer = setTimeout(() => this.destroy(), this.#context.timeouts.lingerMs);
+    this.#socket
+      .once('close', () => clearTimeout(timer))
+      .end()
+      .resume();
+  }
+
+  #onData(chunk: Buffer): void {
+    if (this.#stage === 'ending') return;
+    this.#usedAtMs = this.#session.server.node.wallNow();
+    this.#parser.push(chunk);
+    this.#serve();
+  }
+
+  #onEnd(): void {
+    this.#isHalfClosed = true;
+    this.#serve();
+  }
+
+  /** Answers the requests that have arrived, until the input runs out or the connection has to wait. */
+  #serve(): void {
+    for (let served = 0; this.#stage === 'reading' && !this.#socket.destroyed; served++) {
+      if (this.#session.closing) return this.end();
+      if (this.#socket.writableNeedDrain)
+        return this.#waitFor((resume) => this.#socket.once('drain', resume));
+      if (served === requestsPerTickMax) return this.#waitFor(setImmediate);
+      const words = this.#takeRequest();
+      if (words === undefined) return this.#awaitInput();
+      // A malicious web page can make a browser send HTTP to this port.
+      if (['post', 'host:'].includes(optionOf(words[0]))) return this.#disconnect('http_on_redis');
+      this.#run(words);
+    }
+  }
+
+  /** Returns the next complete request. Ends the connection if the input is invalid or too large. */
+  #takeRequest(): Words | undefined {
+    try {
+      const words = this.#parser.next();
+      const waitingBytes = words === undefined ? this.#parser.bufferedBytes : 0;
+      if (this.#parser.lastRefusal === undefined && waitingBytes <= requestBytesMax) return words;
+      this.#write(errorReply(`ERR a request to a sentinel must be smaller than ${requestBytesMax} bytes`));
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+      this.#context.observer.count('redis.protocol_errors');
+      this.#write(errorReply(`ERR Protocol error: ${error.message}`));
+    }
+    this.end();
+    return undefined;
+  }
+
+  #awaitInput(): void {
+    if (this.#isHalfClosed) return this.end();
+    this.#socket.setTimeout(this.#parser.isPartial ? this.#context.timeouts.stallMs : 0).resume();
+  }
+
+  #run(words: Words): void {
+    try {
+      const reply = runPortCommand(this.#session, words);
+      if (!(reply instanceof Promise)) return this.#write(reply);
+      this.#waitFor(
+        (resume) =>
+          void reply
+            .catch(replyToError)
+            .then((late) => this.#write(late))
+            .then(resume),
+      );
+    } catch (error) {
+      this.#write(replyToError(error));
+    }
+  }
+
+  /** Stops reading until `schedule` calls its argument. */
+  #waitFor(schedule: (resume: () => void) => unknown): void {
+    this.#stage = 'waiting';
+    this.#socket.pause().setTimeout(this.#context.timeouts.readStallMs);
+    schedule(() => {
+      if (this.#stage === 'waiting') this.#stage = 'reading';
+      this.#serve();
+    });
+  }
+
+  #push(event: Reply): void {
+    // The subscriber's user may have been removed since it subscribed.
+    if (this.#session.lacksLogin) return this.#disconnect('not_allowed');
+    if (this.#socket.writableLength > unsentBytesMax) return this.#disconnect('messages_not_read');
+    this.#write(event);
+  }
+
+  #write(reply: Reply): void {
+    if (!this.#socket.writable) return;
+    const { encoder } = this.#context;
+    encoder.encode(reply, this.#session.protocol);
+    // Copy the bytes, so that an unread reply does not keep the encoder's whole buffer in memory.
+    this.#socket.write(Buffer.concat(encoder.take()));
+    encoder.rewind();
+  }
+
+  #disconnect(reason: string): void {
+    if (this.#socket.destroyed) return;
+    this.#context.observer.count(`redis.disconnected.${reason}`);
+    this.destroy();
+  }
+}
+
+function replyToError(error: unknown): Reply {
+  if (error instanceof CommandError) return error.reply;
+  throw error;
+}

@@ -1,0 +1,48 @@
+/**
+ * The parts of `SENTINEL` replies that the client port and the Sentinel port have in common. Fields are strings, in the same order as in
+ * Redis, since Predis reads them by position.
+ */
+
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { ClusterMember } from '../cluster/cluster-slots.ts';
+import { idOf, reachable, type ClientRoute } from '../cluster/member-address.ts';
+import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../reply.ts';
+
+export type Fields = Readonly<Record<string, string | number>>;
+
+/** The description of a master, a replica or a sentinel. */
+export function entry(name: Reply, fields: Fields): Reply {
+  const texts = Object.entries(fields).map(([field, value]) => [field, textReply(String(value))] as const);
+  return mapReply({ name, ...Object.fromEntries(texts) });
+}
+
+export function addressFields(client: ClientRoute, member: ClusterMember): Fields {
+  const { host, port } = reachable(member, client);
+  return { ip: host, port, runid: idOf(member) };
+}
+
+/** The reply to `GET-MASTER-ADDR-BY-NAME`. */
+export function addressReply(named: ClusterMember | undefined, client: ClientRoute): Reply {
+  if (named === undefined) return { kind: 'null-array' };
+  const { host, port } = reachable(named, client);
+  return arrayReply([textReply(host), textReply(String(port))]);
+}
+
+/** Whether any worker of another node is up. */
+export function isUp(node: Pick<NodeApi, 'peers'>, { ids }: ClusterMember): boolean {
+  return node.peers().some((peer) => peer.up && ids.includes(peer.id));
+}
+
+export function sentinelFlags(node: Pick<NodeApi, 'peers'>, member: ClusterMember): string {
+  return isUp(node, member) ? 'sentinel' : 'sentinel,s_down,disconnected';
+}
+
+/**
+ * The error for a query about the master while no node is healthy. It makes clients try the next sentinel. If the reply were a master
+ * flagged `s_down`, node-redis would query the same sentinel again.
+ */
+export function masterDown(): CommandError {
+  return new CommandError(
+    'MASTERDOWN this sentinel cannot find a node that has a quorum; try another sentinel',
+  );
+}

@@ -1,0 +1,115 @@
+/** The state of one connection to the Sentinel port, and the state that all its connections share. */
+
+import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { Access } from '../../access/access.ts';
+import type { User } from '../../access/users.ts';
+import type { ClusterMember } from '../cluster/cluster-slots.ts';
+import { CommandError, type ProtocolVersion, type Reply } from '../reply.ts';
+import type { Sentinel, SentinelClient } from './sentinel.ts';
+
+export interface SentinelServer {
+  readonly node: Pick<NodeApi, 'id' | 'naming' | 'peers' | 'wallNow'>;
+  readonly members: readonly ClusterMember[];
+  readonly sessions: ReadonlySet<SentinelSession>;
+  readonly sentinel: Sentinel;
+  readonly access: Access;
+  /** Whether clients must authenticate, if the cluster has users. */
+  readonly needsLogin: boolean;
+  /** See `ServerView.machineHost`. */
+  readonly machineHost: string | undefined;
+  /** How long a node may be silent before it is considered down. */
+  readonly downAfterMs: number;
+  readonly startedAtMs: number;
+}
+
+/** Limits for the subscriptions of one connection. Sentinel has about forty channels, and its clients need no login. */
+const subscriptionsMax = 128;
+const channelBytesMax = 256;
+
+export class SentinelSession implements SentinelClient {
+  readonly id: number;
+  readonly server: SentinelServer;
+  /** The remote and local `host:port` of the connection. */
+  readonly address: string;
+  readonly localAddress: string;
+  readonly connectedAtMs: number;
+  readonly subscriptions = new EventSubscriptions();
+  protocol: ProtocolVersion = 2;
+  user: User | undefined = undefined;
+  name = '';
+  libraryName = '';
+  libraryVersion = '';
+  /** If set, the connection closes after replying to the current command. */
+  closing = false;
+  /** Sends an event. The connection installs this function. */
+  push: (reply: Reply) => void = () => {};
+  /** Closes the connection immediately. The connection installs this function. */
+  hangUp: (reason: string) => void = () => {};
+
+  constructor(options: Pick<SentinelSession, 'id' | 'server' | 'address' | 'localAddress'>) {
+    this.id = options.id;
+    this.server = options.server;
+    this.address = options.address;
+    this.localAddress = options.localAddress;
+    this.connectedAtMs = options.server.node.wallNow();
+  }
+
+  /** The address of the client without its port. */
+  get host(): string {
+    return this.address.replace(/:\d+$/, '');
+  }
+
+  /** The connection's user among the current users; undefined if the client is unknown, or the cluster has no users. */
+  get presentUser(): User | undefined {
+    const { users } = this.server.access;
+    return this.user === undefined ? users?.anonymous : users?.presentOf(this.user);
+  }
+
+  /** Whether the client has to authenticate before any other command. */
+  get lacksLogin(): boolean {
+    return this.server.needsLogin && !this.server.access.isOpen && this.presentUser === undefined;
+  }
+
+  /** Whether only subscription commands are accepted, as for any RESP2 subscriber. */
+  get isListeningOnly(): boolean {
+    return this.protocol === 2 && this.subscriptions.total > 0;
+  }
+}
+
+/** A connection's channels and patterns. They are unknown to the cluster's pub/sub, so no application's message can reach them. */
+class EventSubscriptions {
+  readonly #names: Readonly<Record<SubscriptionKind, Set<string>>> = {
+    channels: new Set(),
+    patterns: new Set(),
+    shards: new Set(),
+  };
+
+  get total(): number {
+    return this.#names.channels.size + this.#names.patterns.size;
+  }
+
+  namesOf(kind: SubscriptionKind): Buffer[] {
+    return [...this.#names[kind]].map((name) => Buffer.from(name, 'latin1'));
+  }
+
+  /** Throws `CommandError` unless all these subscriptions fit within the limits. */
+  checkRoom(kind: SubscriptionKind, names: readonly Buffer[]): void {
+    const added = new Set(
+      names.map((name) => name.toString('latin1')).filter((name) => !this.#names[kind].has(name)),
+    );
+    if (this.total + added.size <= subscriptionsMax && names.every(({ length }) => length <= channelBytesMax))
+      return;
+    throw new CommandError(
+      `ERR a connection to a sentinel can have ${subscriptionsMax} subscriptions, with names of up to ${channelBytesMax} bytes`,
+    );
+  }
+
+  add(kind: SubscriptionKind, name: Buffer): void {
+    this.#names[kind].add(name.toString('latin1'));
+  }
+
+  remove(kind: SubscriptionKind, name: Buffer): void {
+    this.#names[kind].delete(name.toString('latin1'));
+  }
+}
