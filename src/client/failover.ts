@@ -80,7 +80,7 @@ const attemptMsMax = 3_000;
 const slowBytesPerMs = 100;
 /** Timeout of `sendToFirst`. It is short because that request is only an optimisation. */
 const firstAnswerMsMax = 500;
-/** Timeout of `GET /ring`. It is short because a request to an unresponsive node keeps the process from exiting until the timeout. */
+/** Timeout of `GET /ring` and `GET /ready`. It is short because a request to an unresponsive node keeps the process from exiting until the timeout. */
 const ringMsMax = 1_000;
 /** Backoff after all nodes have failed. It starts short, in case a node is only restarting. */
 const restMsMin = 50;
@@ -159,17 +159,15 @@ export class Failover {
     // health probe first, and probing each replica would cost more than routing saves.
     const { routeToReplicas = usesPlatformFetch && reportsRefusals } = options;
     if (!routeToReplicas || isolatesRequests) return;
+    const ask = async (node: Node, path: string): Promise<Uint8Array | undefined> => {
+      const answer = await this.#attempt(node, { method: 'GET', path }, { remainingMs: ringMsMax, round: 0 });
+      return 'error' in answer ? undefined : answer.body;
+    };
     this.#routing = new ReplicaRouting({
       now,
       present: () => this.#nodes[this.#present] ?? noNode,
-      askRing: async (node) => {
-        const answer = await this.#attempt(
-          node,
-          { method: 'GET', path: '/ring' },
-          { remainingMs: ringMsMax, round: 0 },
-        );
-        return 'error' in answer ? undefined : answer.body;
-      },
+      askRing: (node) => ask(node, '/ring'),
+      isReady: async (node) => (await ask(node, '/ready?keys=most')) !== undefined,
     });
   }
 

@@ -4,7 +4,7 @@
  *
  * The ring is fetched in the background, so no call waits for it. Routing is enabled only if the configured address is that of a cluster
  * member. Any other address is assumed to be a proxy, which the client must not bypass. The client routes to a member only after the member
- * has confirmed its address and cluster id, and stops doing so when a request to that member fails.
+ * has confirmed its address and cluster id and that it is ready, and stops doing so when a request to that member fails.
  */
 
 import { parseRing, replicasOf, type Ring } from './ring.ts';
@@ -21,6 +21,8 @@ export interface ReplicaRoutingOptions {
   readonly present: () => RoutedNode;
   /** Fetches `GET /ring` from a node. Resolves to the body, or to undefined if the request fails. Never rejects. */
   readonly askRing: (node: RoutedNode) => Promise<Uint8Array | undefined>;
+  /** Whether a node can serve requests. A node that is cut off from its peers can't, although it returns the ring. Never rejects. */
+  readonly isReady: (node: RoutedNode) => Promise<boolean>;
 }
 
 /** The ring is fetched only after this many calls, because a program that makes only a few calls gains nothing from routing. */
@@ -56,7 +58,7 @@ export class ReplicaRouting {
     return replicasOf(this.#ring, bytes).flatMap((address) => this.#reachable.get(address) ?? []);
   }
 
-  /** Stops routing to a node until it replies to a later refresh. */
+  /** Stops routing to a node until a later refresh finds it ready. */
   leave({ base }: RoutedNode): void {
     for (const [address, node] of this.#reachable) {
       if (node.base !== base) continue;
@@ -88,7 +90,8 @@ export class ReplicaRouting {
     const node = isAt(source, address) ? source : { base, headers: source.headers };
     const own = node === source ? ring : await this.#ask(node);
     const isMember = own?.cluster_id === ring.cluster_id && own.addresses[own.self] === address;
-    if (isMember && this.#ring?.cluster_id === ring.cluster_id) this.#reachable.set(address, node);
+    const canServe = isMember && (await this.#options.isReady(node));
+    if (canServe && this.#ring?.cluster_id === ring.cluster_id) this.#reachable.set(address, node);
   }
 
   async #ask(node: RoutedNode): Promise<Ring | undefined> {

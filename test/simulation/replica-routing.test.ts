@@ -42,13 +42,17 @@ class Clients {
     if (node?.isServing !== true || !this.isReachable(hostname)) throw lostConnection('not-sent');
     const json = (value: unknown): Response =>
       answer(200, { 'Content-Type': 'application/json' }, JSON.stringify(value));
+    if (pathname === '/ready') return answer(apiOf(node).naming.problem() === undefined ? 200 : 503, {}, '');
     if (pathname === '/ring') {
       const { record, settings } = apiOf(node).members;
       const members = record.members.map((member) => ({ ...member, clients: `${member.id}:80` }));
       return json(ringForClients({ id: node.id, members: { record: { ...record, members }, settings } }));
     }
     const { commands } = JSON.parse(body) as { commands: string[][] };
-    return json({ replies: [await this.#counted.connect(node).ask(commands.flat().join(' '))] });
+    const reply = await this.#counted.connect(node).ask(commands.flat().join(' '));
+    return json({
+      replies: [typeof reply === 'string' && reply.startsWith('-') ? { error: reply.slice(1) } : reply],
+    });
   }
 }
 
@@ -107,6 +111,30 @@ test('a client fails over to the next replica, and returns to the first once tha
     await counted.world.sleep(5 * second);
     await warmUp(client, counted);
     assert.deepEqual(await hostsOfIncr(4), [first.id]);
+  }));
+
+test('a client does not return to a replica that is cut off from its peers until that can serve again', () =>
+  playCounted({ nodes: 5 }, async (counted) => {
+    const { cluster, world } = counted;
+    const [first] = counted.replicasOf('key');
+    assert.ok(first !== undefined);
+    const network = new Clients(counted);
+    const client = network.connect(first.id);
+    await warmUp(client, counted);
+    const hostsWithin = async (seconds: number): Promise<ReadonlySet<string>> => {
+      network.hosts.length = 0;
+      for (let count = 0; count < 4 * seconds; count++) {
+        await client.command('INCR', 'key').catch(String);
+        await world.sleep(second / 4);
+      }
+      return new Set(network.hosts);
+    };
+    const others = cluster.nodes.filter((node) => node !== first).map(({ id }) => id);
+    cluster.network.partition([first.id], others);
+    await hostsWithin(3);
+    assert.ok(!(await hostsWithin(40)).has(first.id));
+    cluster.network.heal();
+    assert.ok((await hostsWithin(40)).has(first.id));
   }));
 
 for (const [given, where] of [
