@@ -16,7 +16,6 @@ import { exactTime } from '../../../core/time-bounds.ts';
 import type { Reply } from '../reply.ts';
 import type { Change } from '../../../replica/requests/change-request.ts';
 import { seededRandom } from '../seeded-random.ts';
-import type { Reply } from '../reply.ts';
 import { ScriptCache } from './script-cache.ts';
 import { ScriptMachine } from './script-machine.ts';
 import { ScriptRunner } from './script-runner.ts';
