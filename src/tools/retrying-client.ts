@@ -20,6 +20,8 @@ const requestTimeoutMs = 30_000;
 const pauseMsMin = 100;
 const pauseMsMax = 2_000;
 const giveUpAfterMsDefault = 60_000;
+/** The server errors that say "not supported", for example at this compatibility level. */
+const permanentStatuses = new Set([501, 505]);
 
 /** Maximum requests in flight. It is high enough for writes to share fsyncs, and low enough to leave capacity for other clients. */
 const requestsAtOnce = 128;
@@ -46,7 +48,7 @@ export class RetryingClient implements Disposable {
   }
 
   /**
-   * Retries until it gets a reply with a status below 500, and returns that reply. When the retry timeout expires, throws `KeyUnavailable`
+   * Retries until it gets a reply that a retry would not change, and returns that reply. When the retry timeout expires, throws `KeyUnavailable`
    * if the node is ready to serve other requests, and `CommandFailure` otherwise.
    */
   async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<Answer> {
@@ -59,7 +61,8 @@ export class RetryingClient implements Disposable {
       });
       // A 403 is not an authentication failure: the user may still have permission for other requests.
       if (reply.kind === 'answered' && reply.status !== 403) checkLogin(this.#address, reply);
-      if (reply.kind === 'answered' && reply.status < 500) return reply;
+      if (reply.kind === 'answered' && (reply.status < 500 || permanentStatuses.has(reply.status)))
+        return reply;
       if (performance.now() + pauseMs > endMs) {
         const isOfKey = reply.kind === 'answered' && (await this.#isReady());
         throw new (isOfKey ? KeyUnavailable : CommandFailure)(this.#describe(reply));
