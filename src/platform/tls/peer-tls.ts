@@ -10,6 +10,7 @@
  * has the same timeout as the peer handshake.
  */
 
+import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
 import type { NodeId } from '../../core/config.ts';
@@ -108,7 +109,7 @@ export class PeerTls {
     socket.once('connect', () => {
       socket.setNoDelay(true).setKeepAlive(true, networkLimits.keepAliveProbeAfterMs);
     });
-    return { socket, readyEvent: 'secureConnect', judge: (id) => this.#judge(socket, id) };
+    return { socket, readyEvent: 'secureConnect', judge: this.#judgeOf(socket) };
   }
 
   /** Accepts a plaintext connection from a peer. If TLS is required, the peer handshake then fails with `TLS_REQUIRED`. */
@@ -125,13 +126,22 @@ export class PeerTls {
 
   #onSecure(socket: TLSSocket): void {
     if (this.#acceptor === undefined) socket.destroy();
-    else this.#acceptor.onChannel({ socket, readyEvent: undefined, judge: (id) => this.#judge(socket, id) });
+    else this.#acceptor.onChannel({ socket, readyEvent: undefined, judge: this.#judgeOf(socket) });
+  }
+
+  /** A hello may be judged twice. The certificate is read only once, because Node 20 returns nothing for it the second time. */
+  #judgeOf(socket: TLSSocket): PeerChannel['judge'] {
+    let certificate: X509Certificate | undefined;
+    return (id) => this.#judge(socket, (certificate ??= socket.getPeerX509Certificate()), id);
   }
 
   /** Refuses a peer whose certificate is invalid or belongs to another node. */
-  #judge(socket: TLSSocket, id: NodeId): HandshakeRefusal | undefined {
+  #judge(
+    socket: TLSSocket,
+    certificate: X509Certificate | undefined,
+    id: NodeId,
+  ): HandshakeRefusal | undefined {
     const { self, names } = this.#options;
-    const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) {
       return { code: 'CERTIFICATE_REFUSED', message: `${id} presented no certificate to ${self}` };
     }
