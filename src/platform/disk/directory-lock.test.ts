@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, rm, utimes, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rename, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { withoutLinux } from '../../../test/support/skips.ts';
+import { withoutLinux, withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { StoreError } from '../../core/errors.ts';
 import { createDeferred } from '../../core/open-promise.ts';
 import { lockDirectory } from './directory-lock.ts';
@@ -27,9 +27,13 @@ async function withDirectory(body: (directory: string) => Promise<void>): Promis
 }
 
 /** Another process that locks the directory, reports the outcome, and stays until it is killed. */
-async function spawnHolder(directory: string): Promise<{ child: ChildProcess; outcome: string }> {
+async function spawnHolder(
+  directory: string,
+  preamble = '',
+): Promise<{ child: ChildProcess; outcome: string }> {
   const script = `
     import { lockDirectory } from ${JSON.stringify(moduleUrl)};
+    ${preamble}
     setInterval(() => {}, 1000);
     try { await lockDirectory(process.argv[1]); process.stdout.write('locked'); }
     catch (error) { process.stdout.write(error.code + ' ' + error.message); }`;
@@ -81,6 +85,33 @@ test('a stopped process still holds its lock', { skip: withoutLinux }, async () 
     await assertLocked(lockDirectory(directory, { staleAfterMs: 0 }), new RegExp(`process ${child.pid} `));
   });
 });
+
+/** Makes a holder behave as on macOS. */
+const hideProc = `
+  const { default: fs } = await import('node:fs');
+  for (const name of ['readFileSync', 'readlinkSync']) {
+    const real = fs[name];
+    fs[name] = (path, ...rest) => real(String(path).replace(/^.proc/, '/nowhere'), ...rest);
+  }
+  (await import('node:module')).syncBuiltinESMExports();`;
+
+test(
+  'without /proc, a frozen holder keeps an old lock, and a reused pid does not',
+  { skip: withoutPosix || withoutProgram('ps') },
+  async () => {
+    await withDirectory(async (directory) => {
+      const { child } = await spawnHolder(directory, hideProc);
+      child.kill('SIGSTOP');
+      const [name = ''] = await readdir(directory);
+      assert.match(name, /^lock-\d+-\d{13}-0-0-/);
+      await utimes(join(directory, name), new Date(0), new Date(0));
+      assert.match((await spawnHolder(directory, hideProc)).outcome, /^DIRECTORY_LOCKED/);
+      const earlier = name.replace(/\d{13}/, (startMs) => String(Number(startMs) - 600_000));
+      await rename(join(directory, name), join(directory, earlier));
+      assert.equal((await spawnHolder(directory, hideProc)).outcome, 'locked');
+    });
+  },
+);
 
 test(
   'a lock file whose pid now belongs to another process is taken over',

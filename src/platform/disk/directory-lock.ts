@@ -19,7 +19,7 @@ import { StoreError } from '../../core/errors.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { ReleaseLock } from '../../ports/disk.ts';
 import { diskError, errnoOf } from './disk-error.ts';
-import { isRunning, ownIdentity, type ProcessIdentity } from './process-identity.ts';
+import { isPidReused, isRunning, ownIdentity, type ProcessIdentity } from './process-identity.ts';
 
 export interface DirectoryLockOptions {
   /** Called if this process's lock file disappears while the lock is held. */
@@ -69,6 +69,21 @@ export async function lockDirectory(
   return release;
 }
 
+/** Whether a directory has lock files, all of which were left by processes that are gone. It writes nothing, so it works on a full disk. */
+export async function isLockAbandoned(
+  directory: string,
+  { staleAfterMs = networkLimits.lockStaleAfterMs }: Pick<DirectoryLockOptions, 'staleAfterMs'> = {},
+): Promise<boolean> {
+  let isAbandoned = false;
+  for (const name of await readdir(directory)) {
+    const holder = parseLockName(name);
+    if (holder === undefined) continue;
+    if (await holds(holder, ownIdentity(), { path: join(directory, name), staleAfterMs })) return false;
+    isAbandoned = true;
+  }
+  return isAbandoned;
+}
+
 async function createOwnFile(
   path: string,
   content: string,
@@ -89,13 +104,14 @@ async function createOwnFile(
 
 /** Whether the process that created another lock file still holds the lock. */
 async function holds(holder: ProcessIdentity, own: ProcessIdentity, file: WatchedFile): Promise<boolean> {
-  return holder.realm === own.realm ? isRunning(holder) : isBeingTouched(file);
+  if (holder.realm !== own.realm) return isBeingTouched(file);
+  return isRunning(holder) && !(await isPidReused(holder));
 }
 
 interface WatchedFile {
   readonly path: string;
-  /** The lock file that this process has just written. */
-  readonly ownPath: string;
+  /** The lock file that this process has just written. Without it, the other file's age is unknown. */
+  readonly ownPath?: string;
   readonly staleAfterMs: number;
 }
 
@@ -107,7 +123,8 @@ interface WatchedFile {
 async function isBeingTouched({ path, ownPath, staleAfterMs }: WatchedFile): Promise<boolean> {
   const first = await modifiedMs(path);
   if (first === undefined) return false;
-  const ageMs = Math.max(0, ((await modifiedMs(ownPath)) ?? first) - first);
+  const nowMs = ownPath === undefined ? undefined : await modifiedMs(ownPath);
+  const ageMs = Math.max(0, (nowMs ?? first) - first);
   const watchedSince = performance.now();
   for (;;) {
     if (ageMs + performance.now() - watchedSince > staleAfterMs) return false;

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { StoreError, type ErrorCode } from '../../core/errors.ts';
 import { testDiskContract } from '../../../test/support/ports/disk-contract.ts';
+import { withoutLinux, withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { diskError } from './disk-error.ts';
 import { FileDisk } from './file-disk.ts';
 
@@ -39,40 +40,48 @@ test('locking makes a missing data directory with its parents', async () => {
   });
 });
 
-test('a write to a full device is DISK_FULL and retryable, and names the file, the offset and the remedy', async () => {
-  await withRoot(async (root) => {
-    await symlink('/dev/full', join(root, 'full'));
-    const file = await new FileDisk({ root }).open('full', 'readwrite');
-    await assert.rejects(file.write([new Uint8Array(10)], 4096), (error) => {
-      assert.ok(isStoreError('DISK_FULL', /offset 4096 of .*full: ENOSPC; free some space/)(error));
-      return error instanceof StoreError && error.retryable;
+test(
+  'a write to a full device is DISK_FULL and retryable, and names the file, the offset and the remedy',
+  { skip: withoutLinux },
+  async () => {
+    await withRoot(async (root) => {
+      await symlink('/dev/full', join(root, 'full'));
+      const file = await new FileDisk({ root }).open('full', 'readwrite');
+      await assert.rejects(file.write([new Uint8Array(10)], 4096), (error) => {
+        assert.ok(isStoreError('DISK_FULL', /offset 4096 of .*full: ENOSPC; free some space/)(error));
+        return error instanceof StoreError && error.retryable;
+      });
+      await file.close();
     });
-    await file.close();
-  });
-});
+  },
+);
 
-test('a file that reaches its size limit is DISK_FULL, and keeps the bytes that fit', async () => {
-  await withRoot(async (root) => {
-    const script = `
+test(
+  'a file that reaches its size limit is DISK_FULL, and keeps the bytes that fit',
+  { skip: withoutLinux || withoutProgram('prlimit') },
+  async () => {
+    await withRoot(async (root) => {
+      const script = `
       import { FileDisk } from ${JSON.stringify(new URL('./file-disk.ts', import.meta.url).href)};
       const file = await new FileDisk({ root: process.argv[1] }).open('a', 'create');
       await file.write([new Uint8Array(3000)], 0);
       const outcome = await file.write([new Uint8Array(3000), new Uint8Array(3000)], 3000).then(
         () => 'written', (error) => error.code);
       process.stdout.write(outcome + ' ' + (await file.size()));`;
-    const child = spawnSync('prlimit', [
-      '--fsize=8192',
-      process.execPath,
-      '--input-type=module-typescript',
-      '--eval',
-      script,
-      root,
-    ]);
-    assert.equal(child.stdout.toString(), 'DISK_FULL 8192', child.stderr.toString());
-  });
-});
+      const child = spawnSync('prlimit', [
+        '--fsize=8192',
+        process.execPath,
+        '--input-type=module-typescript',
+        '--eval',
+        script,
+        root,
+      ]);
+      assert.equal(child.stdout.toString(), 'DISK_FULL 8192', child.stderr.toString());
+    });
+  },
+);
 
-test('a failed fsync is DISK_SYNC_FAILED, and so is every later fsync', async () => {
+test('a failed fsync is DISK_SYNC_FAILED, and so is every later fsync', { skip: withoutLinux }, async () => {
   await withRoot(async (root) => {
     // A character device cannot be fsynced: fdatasync returns EINVAL.
     await symlink('/dev/null', join(root, 'device'));
@@ -84,7 +93,7 @@ test('a failed fsync is DISK_SYNC_FAILED, and so is every later fsync', async ()
   });
 });
 
-test('reading a folder as a file is DISK_READ_FAILED and names it', async () => {
+test('reading a folder as a file is DISK_READ_FAILED and names it', { skip: withoutPosix }, async () => {
   await withRoot(async (root) => {
     const disk = new FileDisk({ root });
     await disk.makeDirectory('folder');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { isRunning, ownIdentity, parseProcessStat } from './process-identity.ts';
+import { creationQuery, isRunning, ownIdentity, parseProcessStat } from './process-identity.ts';
 
 /** A line of `/proc/<pid>/stat` as Linux writes it. */
 function statLine(options: { command: string; state: string; threads: number; startTime: number }): string {
@@ -27,4 +27,12 @@ test('a process that does not exist has no stat', () => {
 test('this process counts as running, but not its pid with another start time', () => {
   assert.equal(isRunning(ownIdentity()), true);
   assert.equal(isRunning({ ...ownIdentity(), startTime: '1' }), false);
+});
+
+test('the creation time of a process is read as macOS and Windows print it', () => {
+  const [mac, windows] = [creationQuery('darwin', 7), creationQuery('win32', 7)];
+  assert.equal(mac.parseMs('Sun Dec  6 09:05:01 2026'), Date.UTC(2026, 11, 6, 9, 5, 1));
+  assert.equal(windows.parseMs('116444736010009999'), 1_000);
+  for (const output of ['', 'Access is denied.'])
+    assert.deepEqual([mac.parseMs(output), windows.parseMs(output)], [NaN, NaN]);
 });

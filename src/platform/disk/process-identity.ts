@@ -3,12 +3,22 @@
  *
  * A pid alone is not enough, since pids are reused and each container has its own pid namespace. So a process is identified by its pid, its
  * start time in clock ticks (field 22 of `/proc/<pid>/stat`), and its "realm": the boot id, pid namespace and host name. The kernel can
- * only be queried about processes in the caller's realm. Systems without `/proc` use the pid alone.
+ * only be queried about processes in the caller's realm. On systems without `/proc`, the start time is the wall-clock time at which Node
+ * started, and a system command tells when the process that now has the pid was created.
  */
 
+import { execFile } from 'node:child_process';
 import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { promisify } from 'node:util';
 import { errnoOf } from './disk-error.ts';
+
+/** PowerShell can take many seconds to start on a machine that is booting. */
+const commandTimeoutMs = 30_000;
+/** The system and Node may read the wall clock with different resolutions. */
+const clockResolutionMs = 50;
+/** Windows counts time in steps of 100 ns from the year 1601. */
+const windowsEpochMs = Date.UTC(1601, 0);
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -42,6 +52,46 @@ export function isRunning(identity: ProcessIdentity): boolean {
     // `EPERM` means that the process exists but belongs to another user.
     return errnoOf(error) === 'EPERM';
   }
+}
+
+/**
+ * Whether the pid of a process without `/proc` now belongs to a process that was created later. If the system gives no answer, this is
+ * false, so that a process is never taken for dead without proof. With `/proc`, `isRunning` has already compared the start times.
+ */
+export async function isPidReused({ pid, startTime, realm }: ProcessIdentity): Promise<boolean> {
+  if (!realm.startsWith('0-0-')) return false;
+  const { program, words, parseMs } = creationQuery(process.platform, pid);
+  const options = {
+    timeout: commandTimeoutMs,
+    windowsHide: true,
+    env: { ...process.env, LC_ALL: 'C', TZ: 'UTC' },
+  };
+  const { stdout } = await promisify(execFile)(program, words, options).catch(() => ({ stdout: '' }));
+  return parseMs(stdout.trim()) > Number(startTime) + clockResolutionMs;
+}
+
+interface CreationQuery {
+  readonly program: string;
+  readonly words: readonly string[];
+  /** Converts the output to milliseconds since the Unix epoch, rounded down; NaN if it is no time. */
+  readonly parseMs: (output: string) => number;
+}
+
+/** The command that prints when a process was created, even one of another user. */
+export function creationQuery(platform: NodeJS.Platform, pid: number): CreationQuery {
+  if (platform === 'win32') {
+    const script = `(Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}').CreationDate.ToFileTimeUtc()`;
+    return {
+      program: 'powershell.exe',
+      words: ['-NoProfile', '-Command', script],
+      parseMs: (output) => (/^\d+$/.test(output) ? Number(BigInt(output) / 10_000n) + windowsEpochMs : NaN),
+    };
+  }
+  return {
+    program: 'ps',
+    words: ['-o', 'lstart=', '-p', String(pid)],
+    parseMs: (output) => Date.parse(`${output} UTC`),
+  };
 }
 
 /**
