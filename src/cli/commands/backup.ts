@@ -46,7 +46,7 @@ export const backupCommand = withExamples(
     .option('--all', 'back up every node (the default without --node)')
     .option(
       '--keep <count>',
-      'write to a timestamped subfolder, keep this many backups and delete older ones',
+      'write to a timestamped subfolder, keep this many backups of this cluster and delete older ones',
       parseInteger(1, 100_000),
     )
     .option(
@@ -66,6 +66,10 @@ export const backupCommand = withExamples(
 async function backup(given: string, options: BackupOptions): Promise<void> {
   const { keep } = options;
   const series = new BackupSeries(resolve(given), options.all === true ? undefined : options.node);
+  if (keep !== undefined) {
+    for (const removed of await series.removeInterrupted())
+      say(`${removed} was interrupted, and was removed.`);
+  }
   const folder = keep === undefined ? resolve(given) : series.nextFolder(Date.now());
   try {
     await withRetries(() => attempt(folder, options), options);
@@ -75,7 +79,13 @@ async function backup(given: string, options: BackupOptions): Promise<void> {
     throw error;
   }
   if (keep === undefined) return;
-  for (const removed of await series.advance(basename(folder), keep)) say(`${removed} was removed.`);
+  const { removed, others } = await series.advance(basename(folder), keep);
+  for (const old of removed) say(`${old} was removed.`);
+  for (const other of others) remark(`${other.folder} is kept because ${other.reason}.`);
+  if (others.length > 0)
+    remark(
+      'Delete these when you no longer need them. Give each cluster a folder of its own: "latest" links to the newest backup of any cluster.',
+    );
 }
 
 async function withRetries(

@@ -7,7 +7,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import { open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
@@ -80,9 +80,14 @@ export async function beginManifest(folder: string): Promise<boolean> {
   }
 }
 
-/** Removes the lock file that `beginManifest` created. */
+/** Whether a backup was begun in the folder, and neither finished nor given up. */
+export function hasUnfinishedManifest(folder: string): boolean {
+  return existsSync(join(folder, unfinishedName));
+}
+
+/** Removes the lock file that `beginManifest` created, after which `writeManifest` fails. */
 export async function dropManifest(folder: string): Promise<void> {
-  await rm(join(folder, unfinishedName));
+  await rm(join(folder, unfinishedName), { force: true });
 }
 
 /** Completes a backup by writing its manifest. Resolves once the manifest is durable. */
@@ -95,7 +100,7 @@ export async function writeManifest(folder: string, manifest: BackupManifest): P
   });
   const temporary = join(folder, unfinishedName);
   {
-    await using file = await open(temporary, 'w');
+    await using file = await open(temporary, 'r+');
     await file.writeFile(`${text}\n`);
     await file.sync();
   }

@@ -5,14 +5,34 @@ import { test } from 'node:test';
 
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { withoutPosix } from '../../../test/support/skips.ts';
+import type { NodeId } from '../../core/config.ts';
+import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { foundingRecord } from '../../core/ring/cluster-record.ts';
+import { lockDirectory } from '../../platform/disk/directory-lock.ts';
+import { ownIdentity } from '../../platform/disk/process-identity.ts';
+import { beginManifest, writeManifest } from './backup-manifest.ts';
 import { BackupSeries } from './backup-series.ts';
+import { clearInterrupted } from './interrupted-backup.ts';
 
-function backupIn(folder: string, name: string, file = 'backup.json'): void {
-  mkdirSync(join(folder, name));
-  writeFileSync(join(folder, name, file), '');
+const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
+const day = (number: number): string => `2026-12-0${number}T030000Z`;
+
+async function begin(folder: string, name: string): Promise<string> {
+  const backup = join(folder, name);
+  mkdirSync(join(backup, 'n1'), { recursive: true });
+  await beginManifest(backup);
+  return backup;
 }
 
-const day = (number: number): string => `2026-12-0${number}T030000Z`;
+async function finish(
+  backup: string,
+  cluster: { readonly id?: string; readonly address?: string },
+): Promise<void> {
+  const { address = 'n1:9001', ...head } = cluster;
+  const member = { id: 'n1' as NodeId, zone: '', weight: 1, address, clients: address };
+  const record = foundingRecord([member], { partitions: 4, replicas: 1, level: latestLevel, ...head });
+  await writeManifest(backup, { made: '', replicas: 1, record, nodes: [{ id: member.id, files: [] }] });
+}
 
 test(
   'a series keeps its last finished backups, and touches nothing else',
@@ -20,31 +40,74 @@ test(
   async (context) => {
     const folder = await temporaryFolder(context);
     const foreign = ['monday', `${day(1)}-n2`, `${day(1)}.copy`];
-    for (const name of [...foreign, day(2), day(3), day(5)]) backupIn(folder, name);
-    // Unfinished ones don't count, and a recent one may still be running.
-    for (const name of [day(1), day(4), day(6)]) backupIn(folder, name, 'backup.json.tmp');
-    const removed = await new BackupSeries(folder, undefined).advance(day(5), 2);
-    assert.deepEqual(
-      removed.map((path) => basename(path)),
-      [day(2), day(1)],
-    );
+    for (const name of [...foreign, day(2), day(3), day(5)])
+      await finish(await begin(folder, name), { id: shop });
+    // Unfinished ones don't count, and may still be running.
+    for (const name of [day(1), day(4)]) await begin(folder, name);
+    const { removed } = await new BackupSeries(folder, undefined).advance(day(5), 2);
+    assert.deepEqual(removed, [join(folder, day(2))]);
     assert.deepEqual(
       readdirSync(folder).toSorted(),
-      [...foreign, day(3), day(4), day(5), day(6), 'latest'].toSorted(),
+      [...foreign, day(1), day(3), day(4), day(5), 'latest'].toSorted(),
     );
     assert.equal(readlinkSync(join(folder, 'latest')), day(5));
   },
 );
 
-test(
-  'the new backup is kept although the clock was set back, and gets a free name',
-  { skip: withoutPosix },
-  async (context) => {
-    const folder = await temporaryFolder(context);
-    const series = new BackupSeries(folder, undefined);
-    for (const name of [day(1), day(9)]) backupIn(folder, name);
-    assert.equal(basename(series.nextFolder(Date.parse('2026-12-01T03:00:00.5Z'))), '2026-12-01T030001Z');
-    await series.advance(day(1), 1);
-    assert.deepEqual(readdirSync(folder).toSorted(), [day(1), 'latest']);
-  },
-);
+test('the new backup is kept although the clock was set back, and gets a free name', async (context) => {
+  const folder = await temporaryFolder(context);
+  const series = new BackupSeries(folder, undefined);
+  for (const name of [day(1), day(9)]) await finish(await begin(folder, name), { id: shop });
+  assert.equal(basename(series.nextFolder(Date.parse('2026-12-01T03:00:00.5Z'))), '2026-12-01T030001Z');
+  await series.advance(day(1), 1);
+  assert.deepEqual(readdirSync(folder).toSorted(), [day(1), 'latest']);
+});
+
+test('backups with another cluster id, without one, or with an unreadable manifest are kept and listed', async (context) => {
+  const folder = await temporaryFolder(context);
+  const clusters = [{ id: shop }, { id: staging }, {}, { id: shop }, { id: shop }, { id: shop }];
+  for (const [index, cluster] of clusters.entries())
+    await finish(await begin(folder, day(index + 1)), cluster);
+  writeFileSync(join(folder, day(4), 'backup.json'), '{');
+  const { removed, others } = await new BackupSeries(folder, undefined).advance(day(6), 2);
+  assert.deepEqual(removed, [join(folder, day(1))]);
+  assert.match(
+    others.map((other) => `${basename(other.folder)} ${other.reason}`).join('\n'),
+    /^2026-12-04.* cannot be read\n2026-12-03.* no cluster id.*\n2026-12-02.* cluster id b{32}: .*$/,
+  );
+});
+
+test('a cluster without an id prunes the backups without an id that have its members', async (context) => {
+  const folder = await temporaryFolder(context);
+  const clusters = [{}, { address: 'elsewhere:9001' }, { id: shop }, {}];
+  for (const [index, cluster] of clusters.entries())
+    await finish(await begin(folder, day(index + 1)), cluster);
+  const { removed } = await new BackupSeries(folder, undefined).advance(day(4), 1);
+  assert.deepEqual(removed, [join(folder, day(1))]);
+});
+
+test('an unfinished backup is removed only once its writer is gone', async (context) => {
+  const folder = await temporaryFolder(context);
+  const { pid, realm } = ownIdentity();
+  const [killed, running, finished] = [
+    await begin(folder, day(1)),
+    await begin(folder, day(2)),
+    await begin(folder, day(3)),
+  ];
+  // An earlier release took no lock, so nothing is known about this writer.
+  await begin(folder, day(4));
+  await finish(finished, { id: shop });
+  for (const backup of [killed, finished]) writeFileSync(join(backup, `lock-${pid}-1-${realm}`), '');
+  const release = await lockDirectory(running);
+  assert.deepEqual(await new BackupSeries(folder, undefined).removeInterrupted(), [killed]);
+  await release();
+  assert.deepEqual(readdirSync(folder).toSorted(), [day(2), day(3), day(4)]);
+});
+
+test('a frozen writer on another machine cannot finish a backup that was removed', async (context) => {
+  const backup = await begin(await temporaryFolder(context), 'monday');
+  for (const name of ['lock-1-5-deadbeef-4-other-host', 'notes.txt']) writeFileSync(join(backup, name), '');
+  assert.ok(await clearInterrupted(backup, { staleAfterMs: 10 }));
+  await assert.rejects(finish(backup, { id: shop }), { code: 'ENOENT' });
+  assert.deepEqual(readdirSync(backup), ['notes.txt']);
+});

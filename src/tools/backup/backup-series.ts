@@ -5,18 +5,35 @@
  *   <folder>/latest                 a symlink to the newest finished backup
  *
  * For backups of a single node, the node id is appended to both names, so they form a separate series. Files with other names are never
- * removed. Old backups are removed only after a new one is finished.
+ * removed. Old backups are removed only after a new one is finished, and only if they are of the same cluster.
  */
 
 import { existsSync } from 'node:fs';
-import { lstat, readdir, rename, rm, symlink } from 'node:fs/promises';
+import { lstat, readdir, rename, rm, rmdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { manifestName } from './backup-manifest.ts';
+import { manifestName, readManifest } from './backup-manifest.ts';
+import { clearInterrupted } from './interrupted-backup.ts';
 
 const timePattern = /^\d{4}-\d\d-\d\dT\d{6}Z/;
+
+/** What `advance` did with the older backups, by their paths. */
+export interface Pruned {
+  readonly removed: readonly string[];
+  /** Backups that do not count towards `keep`, and that are never removed. `reason` completes the sentence "It is kept because …". */
+  readonly others: readonly { readonly folder: string; readonly reason: string }[];
+}
+
+/** The cluster that a backup is of. Clusters from the same nodes file differ only in `id`. */
+interface Origin {
+  readonly id: string | undefined;
+  /** The fingerprint of the initial placement. */
+  readonly founding: number;
+  /** The id and the address of each member. */
+  readonly members: readonly string[];
+}
 
 export class BackupSeries {
   readonly #folder: string;
@@ -41,29 +58,47 @@ export class BackupSeries {
     }
   }
 
-  /**
-   * Points `latest` at the finished backup `name`, and prunes the series to the newest `keep` finished backups. Unfinished backups are
-   * removed if they are older than all retained backups. Returns the removed folders.
-   */
-  async advance(name: string, keep: number): Promise<readonly string[]> {
+  /** Removes the unfinished backups whose writers are gone, and returns their folders. */
+  async removeInterrupted(): Promise<readonly string[]> {
+    if (!existsSync(this.#folder)) return [];
+    const folders = (await this.#names()).map((name) => join(this.#folder, name));
+    const cleared = await Promise.all(folders.map((folder) => clearInterrupted(folder)));
+    const removed = folders.filter((_, index) => cleared[index]);
+    // A folder stays if somebody has put other files into it.
+    await Promise.allSettled(removed.map((folder) => rmdir(folder)));
+    return removed;
+  }
+
+  /** Points `latest` at the finished backup `name`, and prunes the backups of its cluster to the newest `keep`. */
+  async advance(name: string, keep: number): Promise<Pruned> {
     await this.#link(name);
-    const entries = await readdir(this.#folder, { withFileTypes: true });
+    const origin = await readOrigin(join(this.#folder, name));
+    const own: string[] = [];
+    const others: Pruned['others'][number][] = [];
     // The new backup is treated as the newest, even if the clock was set back.
-    const others = entries
-      .filter((entry) => entry.isDirectory() && entry.name !== name && this.#has(entry.name))
+    for (const other of (await this.#names()).filter((each) => each !== name)) {
+      const folder = join(this.#folder, other);
+      const reason = await reasonToKeep(folder, origin);
+      if (reason === undefined) own.push(folder);
+      else others.push({ folder, reason });
+    }
+    const removed = own.slice(keep - 1);
+    for (const folder of removed) {
+      // Remove the manifest first, so that a half-removed backup is not mistaken for a complete one.
+      await rm(join(folder, manifestName), { force: true });
+      await rm(folder, { recursive: true, force: true });
+    }
+    return { removed, others };
+  }
+
+  /** The names of the backups, finished or not, newest first. */
+  async #names(): Promise<readonly string[]> {
+    const entries = await readdir(this.#folder, { withFileTypes: true });
+    return entries
+      .filter((entry) => entry.isDirectory() && this.#has(entry.name))
       .map((entry) => entry.name)
       .toSorted()
       .toReversed();
-    const isFinished = (other: string): boolean => existsSync(join(this.#folder, other, manifestName));
-    const kept = [name, ...others.filter(isFinished)].slice(0, keep);
-    const isOld = (other: string): boolean => kept.every((one) => other < one);
-    const removed = others.filter((other) => (isFinished(other) ? !kept.includes(other) : isOld(other)));
-    for (const other of removed) {
-      // Remove the manifest first, so that a half-removed backup is not mistaken for a complete one.
-      await rm(join(this.#folder, other, manifestName), { force: true });
-      await rm(join(this.#folder, other), { recursive: true, force: true });
-    }
-    return removed.map((other) => join(this.#folder, other));
   }
 
   #has(name: string): boolean {
@@ -90,4 +125,30 @@ export class BackupSeries {
     if (process.platform === 'win32') await rm(latest, { force: true });
     await rename(fresh, latest);
   }
+}
+
+async function readOrigin(folder: string): Promise<Origin> {
+  const { id, founding, members } = (await readManifest(folder)).record;
+  return { id, founding, members: members.map((member) => `${member.id} ${member.address}`) };
+}
+
+/**
+ * Why a backup must not be pruned by the cluster `own`; undefined if it is of that cluster. A restored cluster has a new id and may run
+ * beside the original, so it cannot claim the backups from before the restore.
+ */
+async function reasonToKeep(folder: string, own: Origin): Promise<string | undefined> {
+  if (!existsSync(join(folder, manifestName))) return 'it is unfinished, and may still be written';
+  const other = await readOrigin(folder).catch(() => undefined);
+  if (other === undefined) return `its ${manifestName} cannot be read`;
+  if (other.id !== undefined) {
+    return other.id === own.id
+      ? undefined
+      : `it has the cluster id ${other.id}: it is of another cluster, or from before a restore`;
+  }
+  // A cluster below compatibility level 5 has no id, and must still be able to prune its backups.
+  const isAlike =
+    other.founding === own.founding && other.members.some((member) => own.members.includes(member));
+  return own.id === undefined && isAlike
+    ? undefined
+    : 'it has no cluster id, so it may be of another cluster';
 }

@@ -8,8 +8,10 @@ import { link, mkdir, open, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 import type { NodeId } from '../../core/config.ts';
+import { lockDirectory } from '../../platform/disk/directory-lock.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
+import type { ReleaseLock } from '../../ports/disk.ts';
 import { requestNode } from '../../program/api-client/node-client.ts';
 import { ask } from '../../program/api-client/typed-request.ts';
 import { failIfAny, followJob } from '../../program/api-client/node-job.ts';
@@ -28,6 +30,7 @@ import {
   type NodeBackup,
 } from './backup-manifest.ts';
 import { CommonMoment } from './consistent-cut.ts';
+import { clearInterrupted } from './interrupted-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
 
 const removalTimeoutMs = 60_000;
@@ -54,7 +57,9 @@ export interface BackupTask {
 export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupTask): Promise<TakenBackup> {
   const made = new Date().toISOString();
   await takeFolder(folder);
+  let release: ReleaseLock | undefined;
   try {
+    release = await lockDirectory(folder);
     const copies = await copyNodes(nodes, { backupFolder: folder, onNode });
     const [newest] = copies.toSorted((left, right) => right.copy.record.version - left.copy.record.version);
     if (newest === undefined) throw new CommandFailure('There is no node to copy.');
@@ -80,11 +85,14 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
   } catch (error) {
     for (const name of await readdir(folder)) await rm(join(folder, name), { recursive: true, force: true });
     throw error;
+  } finally {
+    await release?.();
   }
 }
 
 /** Locks the folder for this backup. If two backups start in the same folder concurrently, one of them fails. */
 async function takeFolder(folder: string): Promise<void> {
+  await clearInterrupted(folder);
   await mkdir(folder, { recursive: true });
   const isFirst = await beginManifest(folder);
   if (isFirst && (await readdir(folder)).length === 1) return;
@@ -171,7 +179,10 @@ async function takeOver(
     const to = join(folder, file.path);
     if (!linked.has(file.path)) {
       await fetchFile(client, { copy: copy.copy, ...file }, to).catch((error: unknown) => {
-        throw new CommandFailure(`${node.name}: ${reasonOf(error)}`, { cause: error });
+        const isDestinationFull = ['ENOSPC', 'EDQUOT'].includes(errnoOf(error) ?? '');
+        throw new CommandFailure(`${isDestinationFull ? backupFolder : node.name}: ${reasonOf(error)}`, {
+          cause: error,
+        });
       });
     }
     files.push({ ...file, sha256: await checksumOf(to) });
