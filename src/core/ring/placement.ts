@@ -21,6 +21,7 @@ import { jointOwners, type Holders } from '../quorum.ts';
 import { firstLevel } from './cluster-level.ts';
 import { assignLeads } from './placement-leads.ts';
 import { assignOwners } from './placement-owners.ts';
+import { machinesOf, spreadOverMachines, type Machines } from './placement-machines.ts';
 import { wholeShares, zonesOf } from './placement-shares.ts';
 import { tokenOf } from './token.ts';
 
@@ -42,6 +43,8 @@ export interface PlacementTable {
   fallbacks(partition: number): readonly NodeId[];
   /** The zone of each member; undefined if all members share one zone, or if every member has its own zone. */
   readonly zones?: ReadonlyMap<NodeId, string> | undefined;
+  /** See `Machines`. */
+  readonly machines?: Machines | undefined;
 }
 
 export interface PartitionOwners extends Holders {
@@ -103,7 +106,8 @@ export function computePlacement(options: {
   const zones = zonesOf(members, replicas);
   const order = Array.from({ length: partitions }, (_, partition) => partition);
   order.sort((left, right) => mix(left) - mix(right));
-  const owners = assignOwners({ replicas, slots, zones, previous: before, rank, order });
+  const assigned = assignOwners({ replicas, slots, zones, previous: before, rank, order });
+  const owners = spreadOverMachines(assigned, { members, replicas: options.replicas, previous: before });
   const firsts = before.map((_, partition) => {
     const [first] = previous?.owners(partition) ?? [];
     return (first === undefined ? undefined : numbers.get(first)) ?? -1;
@@ -177,6 +181,7 @@ class MemberTable implements PlacementTable {
   readonly partitions: number;
   readonly replicas: number;
   readonly zones: ReadonlyMap<NodeId, string> | undefined;
+  readonly machines: Machines | undefined;
   readonly moves: ReadonlyMap<number, PartitionOwners> | undefined;
   readonly #ids: readonly NodeId[];
   readonly #owners: readonly (readonly NodeId[])[];
@@ -199,6 +204,7 @@ class MemberTable implements PlacementTable {
     const zones = new Set(parts.members.map((member) => member.zone)).size;
     const isTold = zones > 1 && zones < parts.members.length;
     this.zones = isTold ? new Map(parts.members.map(({ id, zone }) => [id, zone])) : undefined;
+    this.machines = machinesOf(parts.members, parts.replicas);
     this.moves = parts.moves;
     this.#ids = parts.members.map((member) => member.id);
     this.#rank = ranking(parts.members);

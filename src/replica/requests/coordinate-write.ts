@@ -4,8 +4,8 @@
  *
  * The records are sent to all N replicas concurrently, in one RPC each. Each client is answered when W nodes hold its write durably
  * (DeCandia et al. 2007, §4.5, §4.6). The other RPCs continue: if a replica has not acknowledged by the deadline, another node stores a
- * durable hint for it. A replica that is down is treated as if it had replied "unreachable". Each node counts toward W once per write, so a
- * hint counts only on a node that holds no other copy of that write.
+ * durable hint for it. A replica that is down is treated as if it had replied "unreachable". Each machine counts toward W once per write, so
+ * a hint counts only on a machine that holds no other copy of that write.
  *
  * A concurrent Paxos round on the key could miss a write that has only W copies, and overwrite it (write-copies.ts, and rule W2 in
  * docs/internals/consensus.md). Such a write is not "safe" yet, and its acknowledgement is delayed until more hints are stored.
@@ -121,6 +121,10 @@ class CoordinatedWrites {
   #agreed: Set<number> | undefined;
   /** Replicas that refused at least one write. */
   #refusers: Set<NodeId> | undefined;
+  /** Replicas that did not store at least one write. */
+  #missed: Set<NodeId> | undefined;
+  /** The pairs of fallback and replica for which a hint was refused because the hint store is full. */
+  #fullStores: Set<string> | undefined;
   /** True once an RPC has timed out. That may happen just before the writes' own deadline fires. */
   #hasTimedOut = false;
   /** Writes that were refused because a disk is full. */
@@ -147,6 +151,7 @@ class CoordinatedWrites {
     this.#copies = new WriteCopies(batch.holders, {
       w: batch.w,
       quorum: plainWriteQuorum(nodeContext.config.quorum),
+      machines: nodeContext.placement.machines,
     });
     this.#isAnswered = new Array<boolean>(length).fill(false);
     this.#unanswered = length;
@@ -324,6 +329,12 @@ class CoordinatedWrites {
     });
     // Request the hints before counting the failure; otherwise the write would be failed too early.
     if (this.#nodeContext.config.hintedHandoff !== false) this.#keepHints(asked, toHint);
+    if (asked.hintFor === undefined) (this.#missed ??= new Set()).add(asked.holder);
+    else if (asked.counts !== 0)
+      this.#readdressHints(
+        asked,
+        indexes.filter((index) => refusalOf(index)?.code === 'HINTS_FULL'),
+      );
     for (const index of indexes) {
       this.#tallies.add(asked.counts, false, index);
       this.#conclude(index);
@@ -350,6 +361,27 @@ class CoordinatedWrites {
       const found = this.#hintHolderOf(index, hintFor, failed);
       return found === undefined ? [] : [{ ...found, hintFor, index }];
     });
+    this.#askForHints(hints);
+  }
+
+  /**
+   * Handles a fallback whose hint store for one replica is full. Its limit is per replica, so it can still provide its copy of a write as a
+   * hint for another replica that missed the write.
+   */
+  #readdressHints({ holder, hintFor }: AskedHolder, indexes: readonly number[]): void {
+    if (indexes.length === 0) return;
+    const full = (this.#fullStores ??= new Set()).add(`${holder} ${hintFor}`);
+    const hints = indexes.flatMap((index) => {
+      const isFree = (owner: NodeId): boolean =>
+        !full.has(`${holder} ${owner}`) && !this.#copies.isAt(index, owner);
+      const owner = [...(this.#missed ?? [])].find(isFree);
+      const isWanted =
+        this.#isAnswered[index] !== true && !this.#clockLags && !this.#batch.holders.owners.includes(holder);
+      return owner === undefined || !isWanted
+        ? []
+        : [{ holder, hintFor: owner, counts: this.#countsOf(owner), index }];
+    });
+    for (const { index, counts } of hints) this.#tallies.ask(counts, index);
     this.#askForHints(hints);
   }
 
@@ -415,7 +447,11 @@ class CoordinatedWrites {
    */
   #countsOfStandIn(index: number, owner: NodeId, holder: NodeId): BothCounts {
     const name = `${index} ${holder}`;
-    const isPossible = !this.#batch.strict && this.#countsOf(holder) === inAfter;
+    const { machines } = this.#nodeContext.placement;
+    const sharesMachine = this.#batch.holders.before.some(
+      (other) => machines !== undefined && machines.get(other) === machines.get(holder),
+    );
+    const isPossible = !this.#batch.strict && this.#countsOf(holder) === inAfter && !sharesMachine;
     if (!isPossible || this.#countsOf(owner) === inAfter || this.#standIns?.has(name) === true) return 0;
     (this.#standIns ??= new Set()).add(name);
     return inBefore;

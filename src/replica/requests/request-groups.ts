@@ -131,7 +131,7 @@ export class RequestRoutes {
     const owners = askingOrder(holders);
     const rank = (node: NodeId): PeerRank => rankIn(holders, node, suspicion.rank(node));
     const nodes = planRead({
-      preference: { owners, fallbacks: placement.fallbacks(partition) },
+      preference: { owners, fallbacks: placement.fallbacks(partition), machines: placement.machines },
       coordinator: config.id,
       isUp,
       rank,

@@ -4,6 +4,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
+import type { Machines } from '../../core/ring/placement-machines.ts';
 import type { PeerRank } from '../peers/peer-suspicion.ts';
 
 export interface Preference {
@@ -11,6 +12,7 @@ export interface Preference {
   readonly fallbacks: readonly NodeId[];
   /** The zone of each node, as in `PlacementTable`. */
   readonly zones?: ReadonlyMap<NodeId, string> | undefined;
+  readonly machines?: Machines | undefined;
 }
 
 /**
@@ -28,7 +30,14 @@ export function placeHint(options: {
 }): { readonly holder: NodeId; readonly counts: boolean } {
   const { owner, preference, coordinator, isUp, holders, strict } = options;
   const holder = nextFallback(preference, isUp, holders, owner) ?? coordinator;
-  return { holder, counts: !strict && !holders.has(holder) };
+  return { holder, counts: !strict && isSeparate(holder, preference, holders) };
+}
+
+/** Whether a copy on `node` is separate from those of `holders` and of the replicas. The workers of one machine count as one copy. */
+function isSeparate(node: NodeId, { owners, machines }: Preference, holders: ReadonlySet<NodeId>): boolean {
+  if (machines === undefined) return !holders.has(node);
+  const machine = machines.get(node);
+  return ![...owners, ...holders].some((other) => machines.get(other) === machine);
 }
 
 /**
@@ -42,7 +51,7 @@ export function nextFallback(
   insteadOf?: NodeId,
 ): NodeId | undefined {
   const { fallbacks, zones } = preference;
-  const healthy = (fallback: NodeId): boolean => isUp(fallback) && !holders.has(fallback);
+  const healthy = (fallback: NodeId): boolean => isUp(fallback) && isSeparate(fallback, preference, holders);
   if (zones === undefined) return fallbacks.find(healthy);
   const taken = new Set<string | undefined>();
   for (const holder of holders) if (holder !== insteadOf) taken.add(zones.get(holder));

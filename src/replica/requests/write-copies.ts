@@ -11,22 +11,36 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { fewestOwners, type Holders } from '../../core/quorum.ts';
+import type { Machines } from '../../core/ring/placement-machines.ts';
 
 export class WriteCopies {
   readonly #holders: Holders;
   readonly #w: number;
   readonly #quorum: number;
+  readonly #machines: Machines | undefined;
   /** The replicas that have replied and, for each replica, the batch indexes of the writes that it refused. */
   readonly #replicas: NodeId[] = [];
   readonly #refused: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
-  /** The nodes that store a hint for each write, keyed by the write's index in the batch. */
+  /** The machines that store a hint for each write, keyed by the write's index in the batch. */
   #hintHolders: Map<number, Set<NodeId>> | undefined;
 
   /** `quorum` is the size of a plain-write quorum. */
-  constructor(holders: Holders, { w, quorum }: { readonly w: number; readonly quorum: number }) {
+  constructor(
+    holders: Holders,
+    {
+      w,
+      quorum,
+      machines,
+    }: { readonly w: number; readonly quorum: number; readonly machines?: Machines | undefined },
+  ) {
     this.#holders = holders;
     this.#w = w;
     this.#quorum = quorum;
+    this.#machines = machines;
+  }
+
+  #machineOf(node: NodeId): NodeId {
+    return this.#machines?.get(node) ?? node;
   }
 
   /** Records that a replica has stored all writes except those in `refused`. */
@@ -37,7 +51,10 @@ export class WriteCopies {
 
   addHint(index: number, holder: NodeId): void {
     this.#hintHolders ??= new Map();
-    this.#hintHolders.set(index, (this.#hintHolders.get(index) ?? new Set<NodeId>()).add(holder));
+    this.#hintHolders.set(
+      index,
+      (this.#hintHolders.get(index) ?? new Set<NodeId>()).add(this.#machineOf(holder)),
+    );
   }
 
   isAt(index: number, replica: NodeId): boolean {
@@ -69,8 +86,11 @@ export class WriteCopies {
     const replicas = this.#replicas.filter((replica) => this.isAt(index, replica));
     const [first] = replicas;
     if (first === undefined) return [];
-    return [...new Set([coordinator, ...replicas])]
-      .filter((holder) => hinted?.has(holder) !== true)
+    const candidates = [coordinator, ...replicas];
+    const machines = candidates.map((holder) => this.#machineOf(holder));
+    return candidates
+      .filter((holder, at) => machines.indexOf(this.#machineOf(holder)) === at)
+      .filter((holder) => hinted?.has(this.#machineOf(holder)) !== true)
       .slice(0, this.#w - (hinted?.size ?? 0))
       .map((holder) => ({ holder, hintFor: replicas.includes(holder) ? holder : first }));
   }

@@ -39,6 +39,8 @@ export interface StageOptions extends Partial<Omit<SharedConfig, 'timing'>> {
   readonly nodes?: number;
   /** The number of nodes to start before the test body runs; all by default. */
   readonly started?: number;
+  /** The number of consecutive members that are workers of one machine; 1 by default. */
+  readonly workers?: number;
   readonly seed?: number;
   readonly timing?: Partial<Timing>;
   readonly clockOffsetMs?: (id: NodeId) => number;
@@ -52,6 +54,7 @@ export function playOnStage(options: StageOptions, story: (stage: Stage) => Prom
   const {
     nodes = 3,
     started = nodes,
+    workers = 1,
     seed = 5,
     timing,
     clockOffsetMs,
@@ -59,11 +62,14 @@ export function playOnStage(options: StageOptions, story: (stage: Stage) => Prom
     ...given
   } = options;
   const { aroundStore = (store: Store) => store, ...settings } = given;
-  const members = Array.from({ length: nodes }, (_, index) => ({
-    id: `n${index + 1}` as NodeId,
-    weight: 1,
-    zone: '',
-  }));
+  const members = Array.from({ length: nodes }, (_, index) => {
+    const node = `n${index - (index % workers) + 1}` as NodeId;
+    return {
+      id: `n${index + 1}` as NodeId,
+      weight: 1,
+      ...(workers === 1 ? { zone: '' } : { zone: node, node }),
+    };
+  });
   const body = async (world: World): Promise<void> => {
     const cluster = new SimCluster(world, {
       members,
