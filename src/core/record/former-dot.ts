@@ -29,6 +29,11 @@ const earlyMs = 2 ** 22;
  * The suffix that marks an imported version's `actor`. An ordinary `actor` ends in a disk generation, which has only letters and digits.
  */
 const mark = '~';
+/**
+ * The prefix of the `actor` of a version that directly follows the version it replaces. It sorts before letters and digits, so the version
+ * loses to an ordinary write with the same timestamp, and never shares its dot.
+ */
+const successorMark = '-';
 
 /** A write whose timestamp is at most this old may still be in flight. An imported version must not override such a write. */
 export function underWayMs({ requestTimeoutMs, clockSkewMsMax }: Timing): number {
@@ -43,7 +48,7 @@ export function formerMsMax(timing: Timing): number {
 /**
  * Returns the dot for an imported version whose original dot is `written`. The result is always greater than `held`, the dot of the older
  * value that is being replaced. Unless `held` forces a later time, the result is within the two seconds before `beforeMs`. If the original
- * timestamp is more recent than that, it is kept.
+ * timestamp is more recent than that, it is kept. If `held` is more recent than that, the result directly follows `held`.
  */
 export function formerDot(
   written: Dot,
@@ -57,6 +62,9 @@ export function formerDot(
     return { wallMs, counter, actor };
   }
   const place = timeInBlock(blockStartMs, wallMs);
+  // `held` is recent, so a place in its block could be later than writes that follow this one, or even lie in the future.
+  if (held !== undefined && !isFormer(held) && place.wallMs > beforeMs)
+    return { ...successorOf(held), actor: successorMark + actor };
   const isGreater = held === undefined || compareTimes(place, held) > 0;
   return { ...(isGreater ? place : successorOf(held)), actor: actor + mark };
 }
