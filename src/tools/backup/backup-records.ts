@@ -1,6 +1,7 @@
 /**
  * Reads the records of a backup. For each key, the result is the newest version among the records and hints of all nodes, so no
- * acknowledged write is missed. Siblings (concurrent versions) are merged.
+ * acknowledged write is missed. Siblings (concurrent versions) are merged. A version that any node's cache has evicted counts as absent,
+ * because the delete that superseded it may have been evicted too.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -18,6 +19,8 @@ import { SystemClock } from '../../platform/system-clock.ts';
 import { SystemRandom } from '../../platform/system-random.ts';
 import { zlibChecksum } from '../../platform/zlib-checksum.ts';
 import { silentObserver } from '../../ports/observer.ts';
+import type { CacheCuts } from '../../storage/caches/cache-cuts.ts';
+import { StoreCaches } from '../../storage/caches/store-caches.ts';
 import { openLogStore } from '../../storage/log-store.ts';
 import { partFrom, type CollectionPart } from '../../frontends/values/collection-parts.ts';
 import { longValueOf } from '../../frontends/values/key-value.ts';
@@ -42,8 +45,11 @@ export class BackupRecords implements AsyncDisposable {
   readonly partitions: number;
   readonly #stores: readonly Store[];
   readonly #pages: PagesOfStores;
+  /** The eviction cutoffs of each node. */
+  readonly #cutoffs: readonly CacheCuts[];
 
-  private constructor(stores: readonly Store[], partitions: number) {
+  private constructor(stores: readonly Store[], cutoffs: readonly CacheCuts[], partitions: number) {
+    this.#cutoffs = cutoffs;
     this.#stores = stores;
     this.#pages = new PagesOfStores(stores.map(({ pages }) => pages));
     this.partitions = partitions;
@@ -52,21 +58,28 @@ export class BackupRecords implements AsyncDisposable {
   /** Opens the stores in these folders without modifying them. */
   static async open(folders: readonly string[], partitions: number): Promise<BackupRecords> {
     const stores: Store[] = [];
+    const cutoffs: CacheCuts[] = [];
     for (const root of folders) {
       const disk = frozen(new FileDisk({ root }));
       await refuseNewerFormats(disk);
+      const clock = new SystemClock();
+      const caches = new StoreCaches({ disk, clock, observer: silentObserver });
+      const problem = await caches.load();
+      if (problem !== undefined)
+        throw new StoreError('RECORD_CORRUPT', `the backup in ${root} is corrupt: ${problem}`);
+      cutoffs.push(caches.cuts);
       const store = await openLogStore({
         disk,
         partitions,
         checksum: zlibChecksum,
-        clock: new SystemClock(),
+        clock,
         random: new SystemRandom(),
         observer: silentObserver,
         durability: { mode: 'never' },
       });
       stores.push(store);
     }
-    return new BackupRecords(stores, partitions);
+    return new BackupRecords(stores, cutoffs, partitions);
   }
 
   /** Yields the records of a partition in batches, including tombstones. */
@@ -75,9 +88,12 @@ export class BackupRecords implements AsyncDisposable {
     for (let from: Token | undefined = range.first; from !== undefined;) {
       const page = await this.#page({ first: from, last: range.last });
       const decided = await Promise.all(
-        page.records.map(async (record) =>
-          orLateWrite(await this.#decided(record), page.writes.get(keyText(record))),
-        ),
+        page.records.map(async (record) => {
+          const [base, write] = [await this.#decided(record), page.writes.get(keyText(record))];
+          return base === undefined && write !== undefined && this.#isEvicted(write)
+            ? undefined
+            : orLateWrite(base, write);
+        }),
       );
       // A key group is a set of keys stored in one record, and one of those keys may have the same name as the group. A blind write under
       // that name changes only that key, so yield the write in addition to the group's record.
@@ -85,7 +101,7 @@ export class BackupRecords implements AsyncDisposable {
         .flatMap((record) => record ?? [])
         .flatMap((record) => {
           const write = holdsGroup(record) ? page.writes.get(keyText(record)) : undefined;
-          return write === undefined ? [record] : [record, write];
+          return write === undefined || this.#isEvicted(write) ? [record] : [record, write];
         });
       from = page.next;
     }
@@ -136,7 +152,11 @@ export class BackupRecords implements AsyncDisposable {
       newest.set(name, held === undefined ? record : newerOf(held, record));
       if (!record.agreed) writes.set(name, mergeRecords(writes.get(name) ?? record, record));
     }
-    return { records: [...newest.values()], writes, next };
+    return { records: [...newest.values()].filter((record) => !this.#isEvicted(record)), writes, next };
+  }
+
+  #isEvicted(record: StoredRecord): boolean {
+    return this.#cutoffs.some((cutoffs) => cutoffs.isGone(record));
   }
 
   /** Yields a large collection in parts; undefined for any other value. The collection's B+tree pages may be spread over several nodes. */

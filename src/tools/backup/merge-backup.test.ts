@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { backupOf, startStoredNode, temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
@@ -12,8 +13,11 @@ import { historyAfter } from '../../core/record/history.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { seenOne } from '../../core/siblings/seen.ts';
 import { dotOf, recordOf as siblingRecord } from '../../core/siblings/sibling-record.ts';
+import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { GroupTree } from '../../replica/groups/group-tree.ts';
 import type { KeyChange } from '../../replica/requests/change-request.ts';
+import { cacheFile } from '../../storage/caches/store-caches.ts';
+import { writeSealed } from '../../storage/node-files/sealed-file.ts';
 import { LongTask } from '../long-task.ts';
 import { mergeBackup } from './merge-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
@@ -177,4 +181,26 @@ test('the keys of a key group are written one by one, and keys that migrated int
     );
   }
   assert.deepEqual([target.records.has('{shop}8'), target.records.has('{shop}')], [false, true]);
+});
+
+test('a version that the cache of any node has evicted is not merged, since its delete may be evicted too', async (t) => {
+  const folder = await temporaryFolder(t);
+  const nodes = [
+    await startStoredNode(t, { id: 'n1', folder }),
+    await startStoredNode(t, { id: 'n2', folder }),
+  ];
+  const [one, two] = nodes.map(({ store }) => store);
+  assert.ok(one !== undefined && two !== undefined);
+  await one.putHint('n3' as NodeId, recordOf({ key: 'cache:hinted', value: 'deleted', wallMs: 1_000 }));
+  await one.merge(recordOf({ key: 'cache:stale', value: 'deleted', wallMs: 1_000 }));
+  await one.putHint('n3' as NodeId, recordOf({ key: 'cache:later', value: 'x', wallMs: 3_000 }));
+  await one.merge(recordOf({ key: 'kept', value: 'x', wallMs: 1_000 }));
+  const { backup, manifest } = await backupOf(folder, nodes);
+  const state = { cuts: [{ prefix: 'cache:', cutMs: 2_000 }], settings: { caches: [], setAtMs: 0 } };
+  await writeSealed(new FileDisk({ root: join(backup, 'n2') }), cacheFile, JSON.stringify(state));
+
+  const { port, node: target } = await startHarness(t);
+  using client = new RetryingClient({ host: '127.0.0.1', port });
+  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false });
+  assert.deepEqual([...target.records.keys()].toSorted(), ['cache:later', 'kept']);
 });
