@@ -9,7 +9,7 @@ import {
   historyAfter,
   isPlainValue,
   isValueOf,
-  treeAncestorsMax,
+  longAncestorsMax,
   writtenOf,
 } from './history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
@@ -64,9 +64,9 @@ test('a value from a plain write is recognizable as such until an atomic update'
 });
 
 test('a tree lists more ancestors, and they survive encoding', () => {
-  const stamps = Array.from({ length: treeAncestorsMax + 3 }, (_, index) => 100 + index);
+  const stamps = Array.from({ length: longAncestorsMax + 3 }, (_, index) => 100 + index);
   const held = stamps.reduce<StoredRecord | undefined>((before, wallMs) => {
-    const history = historyAfter(before, false, treeAncestorsMax);
+    const history = historyAfter(before, false, longAncestorsMax);
     return decodeRecord(encodeRecord({ key, dot: dotAt(wallMs), history, isTree: true }, crc32).bytes);
   }, undefined);
   assert.deepEqual(

@@ -22,9 +22,9 @@ export interface Ancestor extends HlcTime {
 
 export interface History extends TaggedFields {
   /**
-   * The ancestors: at most `ancestorsMax`, or `treeAncestorsMax` if the value is a B+tree. In a rewrite, the first entry is the version
-   * that originally wrote the value. Earlier rewrites of that value follow, newest first, because a client may have read the value under
-   * any of their dots. Unlike real ancestors, these rewrites have later timestamps than the first entry.
+   * The ancestors: at most `ancestorsMax`, or `longAncestorsMax` if the value is a B+tree or the key is contended. In a rewrite, the first
+   * entry is the version that originally wrote the value. Earlier rewrites of that value follow, newest first, because a client may have
+   * read the value under any of their dots. Unlike real ancestors, these rewrites have later timestamps than the first entry.
    */
   readonly ancestors: readonly Ancestor[];
   /** True if the list is complete, meaning that its oldest ancestor had no predecessor. */
@@ -43,10 +43,12 @@ export interface VersionWithHistory extends Dot {
 
 export const ancestorsMax = 8;
 /**
- * Maximum number of ancestors if the value is a B+tree. Such a value may hold a whole group of keys, which many clients update
- * concurrently. The limit is higher because more versions can be written before a coordinator checks the outcome of its attempt.
+ * Maximum number of ancestors if the value is a B+tree, which may hold a whole group of keys, or if several nodes contend for the key. The
+ * limit is higher because more versions can be written before a coordinator checks the outcome of its attempt.
  */
-export const treeAncestorsMax = 64;
+export const longAncestorsMax = 64;
+/** A contended key keeps the ancestors of this period. A coordinator checks the outcome of its attempt within a few round trips. */
+const contendedMs = 250;
 /** Maximum number of rewrites in a history. More would displace the ancestors that show whether a write took effect. */
 const repetitionsMax = 4;
 
@@ -93,12 +95,13 @@ export function writeTimesOf(version: VersionWithHistory): WriteTimes {
 
 /**
  * Builds the history for the successor of `held`, the stored version. `repeats` is true if the successor is a rewrite. If `held` is
- * unreadable, the result is an empty history that is marked incomplete.
+ * unreadable, the result is an empty history that is marked incomplete. `limit` is the maximum number of ancestors, or a proposal whose
+ * history may grow under contention.
  */
 export function historyAfter(
   held: VersionWithHistory | 'unreadable' | undefined,
   repeats = false,
-  countMax = ancestorsMax,
+  limit: number | Proposal = ancestorsMax,
 ): History {
   if (held === undefined || held === 'unreadable')
     return { ancestors: [], isWhole: held === undefined, repeats: false };
@@ -113,6 +116,7 @@ export function historyAfter(
     if (repeatsAgain) ancestors.push(ancestorOf(held), ...repetitions.slice(0, repetitionsMax - 1));
     for (const earlier of chain) if (earlier !== newest) ancestors.push(earlier);
   }
+  const countMax = typeof limit === 'number' ? limit : countToKeep(ancestors, limit);
   const isWhole = history?.isWhole === true && ancestors.length <= countMax;
   if (ancestors.length > countMax) ancestors.length = countMax;
   return {
@@ -123,6 +127,23 @@ export function historyAfter(
     valueWritten: repeats ? history?.valueWritten : undefined,
     lastTransaction: history?.lastTransaction,
   };
+}
+
+/** The version for which a history is built. */
+export interface Proposal {
+  readonly dot: Dot;
+  /** Whether the proposer has recently met another proposer on this key. */
+  readonly isContended: boolean;
+}
+
+/** Under contention, keeps all recent ancestors and the one before them. A key that only one node updates keeps a short history. */
+function countToKeep(ancestors: readonly Ancestor[], { dot, isContended }: Proposal): number {
+  const fromMs = dot.wallMs - contendedMs;
+  if ((ancestors[ancestorsMax - 1]?.wallMs ?? 0) < fromMs) return ancestorsMax;
+  const recent = ancestors.filter(({ wallMs }) => wallMs >= fromMs);
+  const own = sumOfActor(dot.actor);
+  if (!isContended && recent.every(({ actorSum }) => actorSum === own)) return ancestorsMax;
+  return Math.min(longAncestorsMax, recent.length + 1);
 }
 
 /** Splits the ancestors into the chain of real writes and the rewrites of the newest write (`repetitions`). */

@@ -6,7 +6,7 @@ import { writeUint16, writeUint32 } from '../bytes.ts';
 import type { Checksum } from '../crc32.ts';
 import { StoreError } from '../errors.ts';
 import { limits } from '../limits.ts';
-import { treeAncestorsMax } from './history.ts';
+import { longAncestorsMax } from './history.ts';
 import type { VersionFields } from './record-fields.ts';
 import {
   decodeRecord,
@@ -169,7 +169,7 @@ test('a record with the largest fields fits into recordBytesMax', () => {
       contentType: 'x'.repeat(255),
       dot: { ...some.dot, actor: 'y'.repeat(255) },
       history: {
-        ancestors: Array.from({ length: treeAncestorsMax }, () => ({ ...some.dot, actorSum: 1 })),
+        ancestors: Array.from({ length: longAncestorsMax }, () => ({ ...some.dot, actorSum: 1 })),
         isWhole: false,
         repeats: false,
         written: some.dot,

@@ -64,6 +64,7 @@ export interface Deciding {
   readonly dot: Dot;
   /** The size of the accept quorum, which is reported to clients. */
   readonly required: number;
+  readonly isContended: (key: NamedKey) => boolean;
   /** Called repeatedly while a slow update function runs, to extend the timeouts of waiting updates. */
   readonly onLong: () => void;
 }
@@ -310,6 +311,7 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
   const parts = used.map((part): DecidedPart => {
     const state = stateOf(states, part.key.name);
     const { isChanged } = state;
+    state.isContended = deciding.isContended(part.key);
     // In a transaction, a changed value keeps the dot of its update. Every other version gets the round's ballot as its dot.
     const own = (isTransaction && isChanged && state.dot) || dot;
     // If the value is unchanged, clients are given the base's dot. But if the base is itself a rewrite (the same value under a later

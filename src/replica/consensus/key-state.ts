@@ -15,9 +15,10 @@ import {
   ancestorsMax,
   historyAfter,
   isValueOf,
-  treeAncestorsMax,
+  longAncestorsMax,
   writtenOf,
   type History,
+  type Proposal,
   type WriteTimes,
 } from '../../core/record/history.ts';
 import { hideFields } from '../../core/record/hidden-fields.ts';
@@ -96,6 +97,8 @@ export class KeyState {
   readonly promised: Promised;
   /** Whether an applied update reads or writes the key. If so, the round must write a new version of the key. */
   isUsed = false;
+  /** See `Proposal.isContended`. */
+  isContended = false;
   readonly #newest: StoredRecord | undefined;
   /** True if too few replicas can read the value, and no update has replaced it yet. */
   #isUnreadable: boolean;
@@ -192,8 +195,9 @@ export class KeyState {
     transaction?: HlcTime,
   ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
     const { content, pages } = this.write(key.token, dot);
-    const countMax = content.isTree === true ? treeAncestorsMax : ancestorsMax;
-    const next = this.#history(countMax, transaction);
+    const countMax = content.isTree === true ? longAncestorsMax : ancestorsMax;
+    const mayGrow = content.isTree !== true && placement.level >= levelFor.longHistories;
+    const next = this.#history(mayGrow ? { dot, isContended: this.isContended } : countMax, transaction);
     const history = placement.level >= levelFor.recordFields ? next : hideFields(next, countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
@@ -206,9 +210,9 @@ export class KeyState {
     };
   }
 
-  #history(countMax: number, transaction: HlcTime | undefined): History {
+  #history(limit: number | Proposal, transaction: HlcTime | undefined): History {
     const base = this.promised.isUnreadable === true ? 'unreadable' : this.#newest;
-    const history = historyAfter(base, !this.#isChanged, countMax);
+    const history = historyAfter(base, !this.#isChanged, limit);
     // A round that leaves an absent key unchanged still stores a tombstone. That tombstone must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;
     const [written, valueWritten] = [this.#written, this.#valueWritten];

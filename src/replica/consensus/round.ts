@@ -339,6 +339,8 @@ export class Round {
         return await this.#confirm(decided, only.part, ballot);
     }
     assertProposal(decided, ballot);
+    const ledger = decided.isTransaction ? this.#options.ledgers.ledgerFor(only.part.key.token) : undefined;
+    if (decided.isTransaction && ledger === undefined) return this.#refuseTransactions(decided);
     const pages = decided.parts.some(({ added }) => added.length > 0)
       ? await this.#sendAhead(decided)
       : undefined;
@@ -351,9 +353,19 @@ export class Round {
       if (!isPrepared) for (const { part } of decided.parts) promises.endPromise(part.key, ballot.dot, false);
       return failed;
     }
-    return await (decided.isTransaction
-      ? this.#runTransaction(decided, only.part.key, ballot, pages)
-      : this.#acceptRecords(decided, ballot, pages));
+    return await (ledger === undefined
+      ? this.#acceptRecords(decided, ballot, pages)
+      : this.#runTransaction(decided, ledger, ballot, pages));
+  }
+
+  /** Fails the multi-key updates before they write intents that nobody could resolve. The other updates run again. */
+  #refuseTransactions({ changes }: Decided): RoundEnd {
+    const message = `no quorum: too few nodes are up to store the transaction records of ${this.#nodeContext.config.id}`;
+    for (const { change } of changes) {
+      change.isSolitary = true;
+      if (change.isOfSeveral) change.fail({ code: 'QUORUM_NOT_MET', message });
+    }
+    return 'failed';
   }
 
   #withLateWrites(parts: readonly Part[], changes: readonly PendingUpdate[]): readonly Part[] {
@@ -394,7 +406,8 @@ export class Round {
   ): ReturnType<typeof decide> {
     const onLong = (): void => this.#batch.onLong();
     const required = this.#phases.needed.toAccept;
-    return decide(changes, { nodeContext: this.#nodeContext, parts, dot, required, onLong });
+    const { isContended } = this.#options.leases;
+    return decide(changes, { nodeContext: this.#nodeContext, parts, dot, required, isContended, onLong });
   }
 
   /**
@@ -479,7 +492,7 @@ export class Round {
   /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
   async #runTransaction(
     decided: Decided,
-    first: NamedKey,
+    ledger: Uint8Array,
     ballot: Ballot,
     pages: Pages | undefined,
   ): Promise<RoundEnd> {
@@ -487,7 +500,7 @@ export class Round {
     const { ledgers } = this.#options;
     const { changes, parts } = decided;
     const keys = parts.map(({ part }) => part.key.source);
-    const transaction = { dot: ballot.dot, ledger: ledgers.ledgerFor(config.id, first.token), keys };
+    const transaction = { dot: ballot.dot, ledger, keys };
     ledgers.begin(transaction.dot);
     const isChosen = (await this.#accept(decided, ballot, pages, transaction.ledger)) === 'chosen';
     if (!isChosen || changes.some(({ change }) => change.isSettled)) {

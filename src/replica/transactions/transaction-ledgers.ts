@@ -13,7 +13,6 @@
  * stopped trying to commit.
  */
 
-import type { NodeId } from '../../core/config.ts';
 import { assert } from '../../core/errors.ts';
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
@@ -32,7 +31,8 @@ import { KeyState } from '../consensus/key-state.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../requests/change-request.ts';
-import type { Holders } from '../../core/quorum.ts';
+import { fewestOwners, type Holders } from '../../core/quorum.ts';
+import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import { readLedger } from './ledger-reads.ts';
 
 /**
@@ -77,6 +77,11 @@ export interface CommittingTransaction extends Transaction {
 /** Inspects the transaction records of a ledger, and may add a record. It may run several times, and only the last run takes effect. */
 type Edit = (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly answer: unknown };
 
+interface PlacedLedger {
+  readonly key: Uint8Array;
+  readonly holders: Holders;
+}
+
 interface SharedChange {
   readonly edits: Edit[];
   readonly graceMs: number;
@@ -95,25 +100,42 @@ export class TransactionLedgers {
   readonly #cleaning = new Set<string>();
   /** Pending ledger updates that still accept more edits, by ledger name. */
   readonly #shared = new Map<string, SharedChange>();
-  readonly #ledgerOf = new WeakMap<Holders, Uint8Array>();
+  #keys: readonly Uint8Array[] | undefined;
+  readonly #ledgersByHolders = new WeakMap<Holders, readonly PlacedLedger[]>();
 
   constructor(options: TransactionLedgersOptions) {
     this.#options = options;
   }
 
-  /** Chooses the ledger for a transaction whose first key has this token. Prefers a ledger with the same replicas as that key. */
-  ledgerFor(node: NodeId, token: Token): Uint8Array {
-    const { holdersOf } = this.#options;
-    const holders = holdersOf(token);
-    let ledger = this.#ledgerOf.get(holders);
-    if (ledger === undefined) {
-      const all = Array.from({ length: replicaLimits.ledgersPerNode }, (_, number) =>
-        ledgerKey(node, number),
+  /**
+   * Chooses the ledger for a transaction whose first key has this token. Of the ledgers that have a quorum, takes the one that shares
+   * most replicas with that key. Returns undefined if there is none.
+   */
+  ledgerFor(token: Token): Uint8Array | undefined {
+    const { config, isUp } = this.#options.nodeContext();
+    const { toPrepare, toAccept } = quorumSizes(config.quorum);
+    const ledgers = this.#ledgersNear(this.#options.holdersOf(token));
+    const hasQuorum = ({ holders }: PlacedLedger): boolean =>
+      fewestOwners(holders, isUp) >= Math.max(toPrepare, toAccept);
+    return ledgers.find(hasQuorum)?.key;
+  }
+
+  /** This node's ledgers, ordered by the number of replicas that they share with `near`. */
+  #ledgersNear(near: Holders): readonly PlacedLedger[] {
+    let ledgers = this.#ledgersByHolders.get(near);
+    if (ledgers === undefined) {
+      const { holdersOf, nodeContext } = this.#options;
+      const shared = ({ holders }: PlacedLedger): number =>
+        holders === near ? Infinity : holders.owners.filter((owner) => near.owners.includes(owner)).length;
+      this.#keys ??= Array.from({ length: replicaLimits.ledgersPerNode }, (_, number) =>
+        ledgerKey(nodeContext().config.id, number),
       );
-      ledger = all.find((each) => holdersOf(tokenOf(each)) === holders) ?? ledgerKey(node, 0);
-      this.#ledgerOf.set(holders, ledger);
+      ledgers = this.#keys
+        .map((key) => ({ key, holders: holdersOf(tokenOf(key)) }))
+        .toSorted((left, right) => shared(right) - shared(left) || 0);
+      this.#ledgersByHolders.set(near, ledgers);
     }
-    return ledger;
+    return ledgers;
   }
 
   /**

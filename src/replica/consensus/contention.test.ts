@@ -1,0 +1,85 @@
+/** A healthy cluster, or one whose failed nodes hold none of the keys, gives every atomic update a definite and successful answer. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
+import {
+  bytes,
+  keyOf,
+  kill,
+  playOnStage,
+  second,
+  type Stage,
+} from '../../../test/support/replica/stage-harness-contract.ts';
+import { ancestorsMax } from '../../core/record/history.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
+import { tokenOf } from '../../core/ring/token.ts';
+import { ledgerKey } from '../../core/transactions/ledger.ts';
+
+const hits = bytes('hits');
+
+/** Increments one counter from a client at each of these nodes. Resolves to the errors, and to the longest history that was stored. */
+async function increment(
+  stage: Stage,
+  numbers: readonly number[],
+): Promise<{ errors: unknown[]; ancestors: number }> {
+  const { world } = stage;
+  const redis = new SimulatedRedis(world);
+  const clients = numbers.flatMap((number) => redis.connect(stage.machine(number)) ?? []);
+  for (const client of clients) await client.ask('INCR hits');
+  await world.sleep(2 * second);
+  const result = { errors: [] as unknown[], ancestors: 0 };
+  const running = clients.map(async (client) => {
+    for (let count = 0; count < 20; count++) {
+      await world.sleep(1 + world.random.below(200));
+      const reply = await client.ask('INCR hits');
+      if (typeof reply !== 'number') result.errors.push(reply);
+      const stored = await stage.machine(1).store?.get(hits, tokenOf(hits));
+      result.ancestors = Math.max(result.ancestors, stored?.history?.ancestors.length ?? 0);
+    }
+  });
+  await Promise.all(running);
+  return result;
+}
+
+test('increments of a hot counter through all nodes never end unknown', async () => {
+  for (let seed = 1; seed <= 30; seed++) {
+    await playOnStage({ seed }, async (stage) => {
+      assert.deepEqual((await increment(stage, [1, 2, 3, 1, 2, 3])).errors, [], `seed ${seed}`);
+    });
+  }
+});
+
+test('a history grows only while several nodes contend for the key', () =>
+  playOnStage({}, async (stage) => {
+    assert.equal((await increment(stage, [1, 1, 1])).ancestors, ancestorsMax);
+    assert.ok((await increment(stage, [1, 2, 3])).ancestors > ancestorsMax);
+    await stage.world.sleep(2 * second);
+    assert.equal((await increment(stage, [2, 2])).ancestors, ancestorsMax);
+  }));
+
+test('no history grows while a member may run an earlier release', () =>
+  playOnStage({ foundingLevel: levelFor.longHistories - 1, upgrade: 'manual' }, async (stage) => {
+    assert.equal((await increment(stage, [1, 2, 3])).ancestors, ancestorsMax);
+  }));
+
+test('a transaction succeeds while nodes that hold none of its keys are down', () =>
+  playOnStage({ nodes: 12, partitions: 1_024 }, async (stage) => {
+    const node = stage.node(1);
+    const down = node
+      .placementOf(ledgerKey('n1', 0))
+      .owners.filter((id) => id !== 'n1')
+      .slice(0, 2);
+    for (const machine of stage.nodes) if (down.includes(machine.id)) kill(machine);
+    await stage.world.sleep(10 * second);
+    const keys = Array.from({ length: 60 }, (_, at) => keyOf(at)).filter(
+      (key) => !node.placementOf(key).owners.some((id) => down.includes(id)),
+    );
+    for (const [at, key] of keys.slice(1).entries()) {
+      const both = [key, keys[at] ?? key];
+      const changes = both.map((each) => ({ key: each, change: { kind: 'put', value: hits } as const }));
+      const outcome = await node.changeTogether({ key, keys: both, decide: () => ({ changes, answer: 0 }) });
+      assert.equal(outcome.kind, 'done');
+    }
+  }));
