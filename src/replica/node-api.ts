@@ -7,6 +7,7 @@
  */
 
 import type { BranchList } from '../core/key-branch.ts';
+import type { BlockingKey } from './floor/blocking-keys.ts';
 import type { CachesApi } from './caches/caches-api.ts';
 import type { NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
 import type { ErrorCode } from '../core/errors.ts';
@@ -129,6 +130,7 @@ export interface FloorStatus {
      */
     readonly reason: string;
   }[];
+  readonly blockingKeys: readonly BlockingKey[];
   /**
    * Strays are obsolete versions from below a floor. These fields count the strays refused on arrival, and the strays dropped while this
    * node recovered from data loss.

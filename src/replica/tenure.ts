@@ -25,6 +25,7 @@ import type { NodeCondition, Reply } from '../protocol/messages.ts';
 import type { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
 import { PromiseSweep } from './consensus/promise-sweep.ts';
+import { BlockingKeys } from './floor/blocking-keys.ts';
 import { StabilityFloor } from './floor/stability-floor.ts';
 import type { ClosedTimestamp } from './floor/floor-promise.ts';
 import { AntiEntropy } from './repair/anti-entropy.ts';
@@ -200,6 +201,7 @@ export class Tenure {
       calls,
       pages,
       regionSending: this.regionSending,
+      blockingKeys: new BlockingKeys(lasting.clock),
     });
     const arrivals = (this.#regionArrivals = arrivalsTold(nodeContext, lasting));
     const antiEntropy = (this.antiEntropy = new AntiEntropy({

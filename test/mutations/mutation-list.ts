@@ -10,6 +10,7 @@ import { floorMutations } from './floor-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
 import { healingMutations } from './repair-mutations.ts';
+import { interactionMutations } from './interaction-mutations.ts';
 import { lateWriteMutations } from './late-write-mutations.ts';
 import { membersMutations } from './members-mutations.ts';
 import type { Mutation } from './mutation.ts';
@@ -43,6 +44,7 @@ export const mutations: readonly Mutation[] = [
   ...clusterIdMutations,
   ...regionMutations,
   ...homeMutations,
+  ...interactionMutations,
   ...siblingMutations,
   ...healingMutations,
   ...floorMutations,

@@ -89,7 +89,7 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-home-stops-first',
     guarantee: 'keys become active-active only once no consensus round can run on them',
     file: 'src/replica/regions/home-moves.ts',
-    find: 'return condition?.epoch === version && condition.isMovingHomes !== true;',
+    find: "return condition?.epoch === version && (stage === 'applied' || condition.isMovingHomes !== true);",
     replace: 'return condition !== undefined;',
     tests: ['src/replica/regions/home-moves.test.ts'],
   },

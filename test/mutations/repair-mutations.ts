@@ -57,7 +57,7 @@ export const healingMutations: readonly Mutation[] = [
     name: 'no-cutoff-before-vouching',
     guarantee: 'a node that lost data fetches the youngest versions too',
     file: 'src/replica/repair/anti-entropy-session.ts',
-    find: 'const upToMs = urgent ? undefined : this.#cutoffMs();',
+    find: 'const upToMs = urgent || this.#parts.isExhaustive === true ? undefined : this.#cutoffMs();',
     replace: 'const upToMs = this.#cutoffMs();',
     tests: ['src/replica/repair/anti-entropy.test.ts'],
   },

@@ -3,7 +3,11 @@
  * collection. The advice depends only on structured fields of the `/debug` replies, never on the wording of their messages.
  */
 
-import { certificateRemarks, type AntiEntropyPage } from '../../frontends/http/monitoring/status-summary.ts';
+import {
+  blockingKeyText,
+  certificateRemarks,
+  type AntiEntropyPage,
+} from '../../frontends/http/monitoring/status-summary.ts';
 import type { AnswerTo } from '../../program/api-client/routes.ts';
 import type { SpareAnswer } from '../../program/api-client/spare-check.ts';
 
@@ -39,7 +43,13 @@ export function statusAdvice(
   const absent = absenceAdvice(members, command);
   const own = members.flatMap((member) => [...healthAdvice(member), ...upkeepAdvice(member, command, nowMs)]);
   // Skip repair advice while members are unreachable, because replicas cannot converge until those members are back.
-  const healing = absent.length > 0 ? [] : members.flatMap((member) => healingAdvice(member, command));
+  const healing =
+    absent.length > 0
+      ? []
+      : members.flatMap((member) => [
+          ...blockingKeyAdvice(member, command),
+          ...healingAdvice(member, command),
+        ]);
   const advice = [...new Set([...absent, ...own, ...healing])];
   if (advice.length > 0 || !members.some(isBlocked)) return advice;
   return [
@@ -114,6 +124,23 @@ function upkeepAdvice(
       ? [`If requests keep queueing at ${id}, add nodes or workers, or reduce the load.`]
       : []),
   ];
+}
+
+function blockingKeyAdvice({ id, floor }: MemberState, command: Command): readonly string[] {
+  const [first] = floor?.blocking_keys ?? [];
+  if (first === undefined) return [];
+  const { kind, peer, code, key } = first;
+  const [refuser, name] = [kind === 'repair' ? id : peer, blockingKeyText(first)];
+  if (code.startsWith('DISK_'))
+    return [`Add disk space on ${refuser}, or repair its disk, so that it can store ${name}.`];
+  if (code.startsWith('CLOCK_'))
+    return [
+      `Correct the clocks (NTP). ${refuser} accepts ${name} once its clock reaches the version's timestamp.`,
+    ];
+  if (code === 'LIMIT_EXCEEDED' || code === 'VALUE_TOO_LARGE')
+    return [`Give ${refuser} the same valueBytesMax as the other nodes, or shrink or delete ${name}.`];
+  const details = key === undefined ? '' : ` Its copies: ${command('why', key)}`;
+  return [`Make sure that all replicas of ${name} are up, then overwrite or delete it.${details}`];
 }
 
 function healingAdvice({ id, ae, hints }: MemberState, command: Command): readonly string[] {

@@ -65,4 +65,6 @@ export const levelFor = {
   strippedValues: 6,
   /** The version history of a contended key is longer. */
   longHistories: 6,
+  /** After a forced failover, the former home region forwards no writes until its own writes have been reconciled. */
+  reconciledFailovers: 6,
 } as const;

@@ -85,8 +85,9 @@ function prefixInOrder({ prefix, redis, sinceMs, groups }: SiblingPrefix): objec
 
 function regionsInOrder(regions: Regions): object {
   const { here, home, homes, beganEmpty, others, former, formerNodes, givenUpBy } = regions;
-  const homeInOrder = ({ prefix, home: to, from, state, sinceMs, hadUpToMs, term }: PrefixHome): object => {
-    return { prefix, home: to, from, state, sinceMs, hadUpToMs, term };
+  const homeInOrder = (entry: PrefixHome): object => {
+    const { prefix, home: to, from, state, sinceMs, hadUpToMs, isReconciling, term } = entry;
+    return { prefix, home: to, from, state, sinceMs, hadUpToMs, isReconciling, term };
   };
   const nodeInOrder = ({ id, address }: RegionNode): object => ({ id, address });
   const regionInOrder = ({ name, id, founding, nodes, metAt }: OtherRegion): object => {
@@ -208,6 +209,7 @@ function homeOf(value: unknown): PrefixHome {
     state,
     sinceMs: timeIn(fields, 'sinceMs'),
     ...(fields.get('hadUpToMs') === undefined ? {} : { hadUpToMs: timeIn(fields, 'hadUpToMs') }),
+    ...(fields.get('isReconciling') === true ? { isReconciling: true } : {}),
     term: wholeIn(fields, 'term'),
   };
 }

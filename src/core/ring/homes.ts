@@ -11,7 +11,7 @@ import { nodeOfActor } from '../record/dot.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
 import { isOfStore, ledgerNodeOf } from '../transactions/ledger.ts';
-import { anyRegion } from './prefix-homes.ts';
+import { anyRegion, isReconcilingIn } from './prefix-homes.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 export type Home =
@@ -32,11 +32,12 @@ const free: Home = { kind: 'free' };
 const ending: Home = { kind: 'moving', isEnding: true };
 const moving: Home = { kind: 'moving', isEnding: false };
 
-type EntryHome = Pick<PrefixHome, 'sinceMs' | 'hadUpToMs'> & {
+type EntryHome = Pick<PrefixHome, 'sinceMs' | 'hadUpToMs' | 'isReconciling'> & {
   readonly prefix: Uint8Array;
   readonly home: Home;
 };
 
+/** A version that the former home region wrote, and had not replicated when this region became the key's home region. */
 export interface LateVersion {
   /** The wall-clock time (ms) at which this region became the key's home region. */
   readonly sinceMs: number;
@@ -45,6 +46,11 @@ export interface LateVersion {
    * writes are rejected.
    */
   readonly isPartOfTransaction: boolean;
+  /**
+   * Whether the version is older than `sinceMs`, and may be merged like any other. It then needs a consensus round only if this region has
+   * since rewritten an older value under a higher ballot.
+   */
+  readonly isMergeable: boolean;
 }
 
 export class Homes {
@@ -62,6 +68,8 @@ export class Homes {
    */
   isGivingKeys = false;
   #hasToFetch = false;
+  /** Whether this region has taken over keys by force, and has yet to fetch the former home region's last writes. */
+  isReconciling = false;
   /** For each region that is handing keys over to this region, an upper bound on the timestamps of its updates to those keys. */
   formerHomes: ReadonlyMap<string, number> = new Map();
 
@@ -93,7 +101,8 @@ export class Homes {
     this.formerHomes = new Map(
       coming.map(({ from }) => [from, Math.max(...coming.map(({ sinceMs }) => sinceMs))]),
     );
-    this.#hasToFetch = coming.length > 0;
+    this.isReconciling = regions !== undefined && homes.some((entry) => isReconcilingIn(entry, regions.here));
+    this.#hasToFetch = coming.length > 0 || this.isReconciling;
   }
 
   /** Returns the home region of a stored record. A key group is stored as one record, so all its keys share a home region. */
@@ -131,7 +140,13 @@ export class Homes {
     const isPartOfTransaction =
       version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
     const isLate = version.wallMs > sinceMs || (isPartOfTransaction && entry.hadUpToMs !== undefined);
-    return isLate ? { sinceMs, isPartOfTransaction } : undefined;
+    const mayBeHidden = entry.isReconciling === true && version.wallMs > hadUpToMs;
+    return isLate || mayBeHidden ? { sinceMs, isPartOfTransaction, isMergeable: !isLate } : undefined;
+  }
+
+  /** Whether another region has taken over the key by force, and has yet to fetch this region's version of it. */
+  awaitsReconciliation(key: KeyBytes): boolean {
+    return this.of(key) === moving && this.#entryOf(key)?.isReconciling === true;
   }
 
   /** Whether the replicas in this region run consensus for the key, and so must retain their Paxos promises for it. */
@@ -172,6 +187,7 @@ export class Homes {
 }
 
 function presentHome(regions: Regions, entry: PrefixHome): Home {
+  if (entry.isReconciling === true && entry.home !== regions.here) return moving;
   if (entry.state === 'open') return homeIn(regions, entry.home);
   return entry.state === 'ending' && entry.from === regions.here ? ending : moving;
 }

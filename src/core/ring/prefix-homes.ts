@@ -14,12 +14,13 @@
  *
  * If the home region is lost, another region takes over its keys (a forced failover). There is no region to fetch from, so the entry lists
  * the new home region as both source and destination. The entry's term is far higher than any term that the lost region may have reached in
- * the meantime.
+ * the meantime. The entry stays marked `isReconciling` until the lost region has returned, and its last writes have been fetched.
  */
 
 import { badRequest, StoreError } from '../errors.ts';
 import { byTag } from '../groups/named-groups.ts';
 import { limits } from '../limits.ts';
+import { levelFor } from './cluster-level.ts';
 import type { FormerRegion, PrefixHome, Regions } from './regions.ts';
 
 /** The placeholder home region of active-active keys, which every region may write. No region has this name. */
@@ -44,9 +45,15 @@ export function isHomeState(text: unknown): text is PrefixHome['state'] {
 export function takenByForce(
   regions: Regions,
   prefixes: readonly string[],
-  hadUpToMs: number,
+  { hadUpToMs: measuredMs, level }: { readonly hadUpToMs: number; readonly level: number },
 ): readonly PrefixHome[] {
-  const { here } = regions;
+  const { here, homes = [] } = regions;
+  // Nodes forget the replication lag at each change of the cluster record, but the bound of an earlier failover still holds.
+  const hadUpToMs = Math.max(
+    measuredMs,
+    ...homes.map((entry) => (entry.home === here && entry.hadUpToMs) || 0),
+  );
+  const reconciling = level >= levelFor.reconciledFailovers && ({ isReconciling: true } as const);
   return prefixes.flatMap((prefix): PrefixHome | readonly [] => {
     const present = homeOfAll(regions, prefix);
     const holder = present?.home ?? regions.home;
@@ -54,7 +61,7 @@ export function takenByForce(
       throw badRequest(`${named(prefix)} are active-active, and cannot be given a home region again`);
     if (holder === here && present?.state !== 'filling') return [];
     const term = termsAhead + termOf(regions, prefix);
-    return { prefix, home: here, from: here, state: 'filling', sinceMs: 0, hadUpToMs, term };
+    return { prefix, home: here, from: here, state: 'filling', sinceMs: 0, hadUpToMs, ...reconciling, term };
   });
 }
 
@@ -118,6 +125,20 @@ export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonl
     if (entry.state === 'ending') return { ...entry, state: 'stopped' };
     if (entry.state !== 'stopped') return entry;
     return { ...entry, sinceMs, state: entry.home === anyRegion ? 'open' : 'filling' };
+  });
+}
+
+/** Whether `region` has taken over the entry's keys by force, and still has to fetch the former home region's last writes. */
+export function isReconcilingIn(entry: PrefixHome, region: string): boolean {
+  return entry.isReconciling === true && entry.state === 'open' && entry.home === region;
+}
+
+/** Ends the reconciliation of this region's forced failovers. */
+export function reconciled({ here, homes = [] }: Regions): readonly PrefixHome[] {
+  return homes.map((entry): PrefixHome => {
+    if (!isReconcilingIn(entry, here)) return entry;
+    const { isReconciling: _, ...rest } = entry;
+    return { ...rest, term: entry.term + 1 };
   });
 }
 

@@ -58,6 +58,11 @@ export interface PrefixHome {
    * writes.
    */
   readonly hadUpToMs?: number;
+  /**
+   * Present after a forced failover, until the new home region has fetched the writes that the former home region had not replicated.
+   * Meanwhile the former home region neither forwards writes to these keys nor replicates them, since either would hide its own writes.
+   */
+  readonly isReconciling?: true;
   /** Sequence number that orders the moves of this prefix. A normal move adds 1, and a forced failover adds a much larger amount. */
   readonly term: number;
 }

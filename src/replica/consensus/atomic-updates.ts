@@ -10,12 +10,14 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { noDot, type Dot } from '../../core/record/dot.ts';
+import { decideFailoverFate } from '../../core/consensus/failover-version.ts';
 import { StoreError } from '../../core/errors.ts';
+import { compareTimes } from '../../core/hybrid-logical-clock.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
-import { valueTime } from '../../core/record/history.ts';
+import { writtenOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { Homes } from '../../core/ring/homes.ts';
+import type { Homes, LateVersion } from '../../core/ring/homes.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { decodeSiblings, siblingsType } from '../../core/siblings/sibling-bytes.ts';
 import { sleep } from '../../ports/clock.ts';
@@ -27,7 +29,6 @@ import {
   ofOneKey,
   type Change,
   type ChangeOutcome,
-  type ChangeRequest,
   type ChangeTogetherRequest,
   type Decision,
   type DecisionOnKeys,
@@ -225,24 +226,47 @@ export class AtomicUpdates implements Agreement {
     return await Promise.race([agreed, given]);
   }
 
-  async adopt(record: StoredRecord, sinceMs: number): Promise<boolean> {
-    const { nodeClock, clock, pages } = this.#nodeContext;
+  async adopt(record: StoredRecord, late: LateVersion): Promise<boolean> {
     // Later writes must win over the adopted record.
-    if (!nodeClock.observe(record)) return false;
+    if (!this.#nodeContext.nodeClock.observe(record)) return false;
+    for (let tries = 0; tries < adoptionTriesMax; tries++) {
+      const outcome = await this.#adoptOnce(record, late);
+      if (outcome !== 'changed') return outcome === 'settled';
+    }
+    return false;
+  }
+
+  /** Resolves to `changed` if the key was written between the read and the round, for example by another replica's adoption. */
+  async #adoptOnce(record: StoredRecord, late: LateVersion): Promise<'settled' | 'changed' | 'failed'> {
+    const { clock, pages, observer, config } = this.#nodeContext;
     const key = copyOf(keyOf(record));
-    const read = await readOnce(this.#coordinator, { key, ofRecord: true });
-    if (read.kind === 'unavailable') return false;
-    const isChanged = read.record !== undefined && valueTime(read.record).wallMs > sinceMs;
-    const ofRecord = pages.pagesOf(record);
-    const value = heldValueOf(record, clock.wallNow(), ofRecord);
-    const [home] = (read.kind === 'found' ? pages.pagesOf(read.record)?.trees : undefined) ?? [];
-    const adopted = isChanged ? { result: keep } : await withPages(ofRecord, () => adoptionOf(value, home));
-    if (adopted === undefined) return false;
-    const decide: ChangeRequest<undefined>['decide'] = (held) => {
-      const isSame = read.kind === 'found' ? held?.isVersion(read.version.dot) === true : held === undefined;
-      return { change: isSame ? adopted.result : keep, answer: undefined };
+    const read = await readOnce(this.#coordinator, { key, ...agreedRead(config).options });
+    if (read.kind === 'unavailable') return 'failed';
+    const base = read.record;
+    const fate = decideFailoverFate(record, base, late);
+    if (fate === 'superseded') return 'settled';
+    const ofRecord = fate === 'adopt' ? pages.pagesOf(record) : undefined;
+    const [home] = (read.kind === 'found' ? pages.pagesOf(base)?.trees : undefined) ?? [];
+    const adopted = await withPages(ofRecord, (): Change => {
+      if (fate === 'override') return keep;
+      const value = heldValueOf(record, clock.wallNow(), ofRecord);
+      return Object.assign(adoptionOf(value, home), { written: writtenOf(record) });
+    });
+    if (adopted === undefined) return 'failed';
+    const decide: ChangeTogetherRequest<boolean>['decide'] = (held) => {
+      const written = held.writeTimesOf?.(key)?.written ?? noDot;
+      const isSame =
+        base === undefined
+          ? held(key) === undefined && written.wallMs <= late.sinceMs
+          : compareTimes(written, writtenOf(base)) === 0;
+      return { changes: isSame ? [{ key, change: adopted.result }] : [], answer: isSame };
     };
-    return (await this.#agree(ofOneKey({ key, decide }), 'settling')).kind === 'done';
+    const outcome = await this.#agree({ key, decide }, 'settling');
+    // A collection that is too large for one update can never be adopted, and must not hold up the reconciliation of the other keys.
+    if (outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE') return 'settled';
+    if (outcome.kind !== 'done') return 'failed';
+    if (outcome.answer) observer.count('regions.adopted');
+    return outcome.answer ? 'settled' : 'changed';
   }
 
   /**
@@ -291,6 +315,9 @@ function changeNothing(): DecisionOnKeys<undefined> {
 }
 
 const keep: Change = { kind: 'keep' };
+
+/** Each replica of the key may be adopting at the same time. After this many tries, anti-entropy fetches the version again. */
+const adoptionTriesMax = 3;
 
 /**
  * Returns the `Change` that sets a key to this value. The pages of a large value are copied, unless they are already in `home`, the key's

@@ -114,6 +114,7 @@ export class StabilityFloor {
     return {
       promiseMs: closedTimestamp.closedMs,
       partitions,
+      blockingKeys: nodeContext.blockingKeys?.list() ?? [],
       straysRefused: counters.read('floor.strays-refused'),
       straysDropped: counters.read('floor.strays-dropped'),
       lateWritesRefused: counters.read('floor.late-writes-refused'),

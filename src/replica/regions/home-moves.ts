@@ -16,7 +16,14 @@
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { knownIn, knownRegions, withHomes } from '../../core/ring/cluster-record.ts';
-import { isBeingGiven, isDueIn, laterOf, movedOn } from '../../core/ring/prefix-homes.ts';
+import {
+  isBeingGiven,
+  isDueIn,
+  isReconcilingIn,
+  laterOf,
+  movedOn,
+  reconciled,
+} from '../../core/ring/prefix-homes.ts';
 import type { Homes } from '../../core/ring/homes.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import { quorumSizes } from '../consensus/quorum-sizes.ts';
@@ -60,22 +67,30 @@ export class HomeMoves {
     const known = told.filter((entry) => !isBeingGiven(entry) && entry.sinceMs <= latestMs);
     const later = laterOf(homes, known);
     if (JSON.stringify(later) !== JSON.stringify(homes)) return (present) => withHomes(present, later);
-    if (!homes.some((entry) => isDueIn(entry, here)) || !this.#isKnown(record)) return undefined;
+    const due = homes.filter((entry) => isDueIn(entry, here));
+    if (due.length === 0) {
+      const isReconciled =
+        homes.some((entry) => isReconcilingIn(entry, here)) && this.#isKnown(record, 'done');
+      return isReconciled ? (present) => withHomes(present, reconciled(regions)) : undefined;
+    }
+    // A forced failover has nothing to fetch, so it must not wait for the reconciliation of an earlier one.
+    const isForced = due.every(({ from, home }) => from === home);
+    if (!this.#isKnown(record, isForced ? 'applied' : 'done')) return undefined;
     // The time passed as `sinceMs` is later than every timestamp that this node has seen.
     const next = movedOn(regions, nodeClock.last.wallMs + 1);
     return (present) => withHomes(present, next);
   }
 
   /**
-   * Whether all live members have applied this cluster record and finished the current stage of the move. The live members must include a
-   * quorum of every partition's replicas.
+   * Whether all live members have applied this cluster record and, if `stage` is `done`, finished the current stage of the move. The live
+   * members must include a quorum of every partition's replicas.
    */
-  #isKnown({ version, members, owners }: ClusterRecord): boolean {
+  #isKnown({ version, members, owners }: ClusterRecord, stage: 'applied' | 'done'): boolean {
     const { isUp, conditionOf, config } = this.#options;
     const up = new Set(members.map(({ id }) => id).filter(isUp));
     const isDone = (id: NodeId): boolean => {
       const condition = conditionOf(id);
-      return condition?.epoch === version && condition.isMovingHomes !== true;
+      return condition?.epoch === version && (stage === 'applied' || condition.isMovingHomes !== true);
     };
     const { toPrepare, toAccept } = quorumSizes(config.quorum);
     const needed = Math.max(toPrepare, toAccept);

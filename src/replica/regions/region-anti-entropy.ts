@@ -8,7 +8,8 @@
  * local replicas that come before it in this order. By then it has little left to fetch.
  *
  * Before keys move to this region, each local replica syncs with a prepare quorum of their former home region (the region that ran their
- * consensus). This gives each replica the last versions that Paxos chose there.
+ * consensus). This gives each replica the last versions that Paxos chose there. The same happens after a forced failover, once
+ * the former home region is back.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -39,7 +40,7 @@ export interface RegionHealingOptions {
   readonly health: Pick<PeerHealth, 'conditionOf'>;
   /** The status that this node reports in heartbeats. */
   readonly condition: () => NodeCondition;
-  readonly arrivals: Pick<RegionArrivals, 'keep'>;
+  readonly arrivals: Pick<RegionArrivals, 'keep' | 'unsettled'>;
 }
 
 /** This node's partitions, grouped by the remote replica with which they are compared. */
@@ -94,6 +95,14 @@ export class RegionHealing {
     return { ms: Math.max(...ages), partitions: ages.filter((ms) => ms > regionLimits.lagMsMax).length };
   }
 
+  /**
+   * An upper bound on the timestamps of the writes that must be fetched from a former home region; `Infinity` if the region is none. After
+   * a forced failover there is no such bound, so comparisons are exhaustive instead.
+   */
+  #lastWriteMsOf({ name }: HeardRegion): number {
+    return this.#homes?.formerHomes.get(name) ?? (this.#homes?.isReconciling === true ? 0 : Infinity);
+  }
+
   async #follow(region: HeardRegion, signal: AbortSignal): Promise<void> {
     for (const [peer, partitions] of this.#partitionsByPeer(region)) {
       if (signal.aborted) return;
@@ -114,7 +123,7 @@ export class RegionHealing {
     const { vouching, regions } = this.#options;
     const byPeer: PartitionsByPeer = new Map();
     const lookedFor = this.#lookedFor();
-    const comesHere = this.#homes?.hasToFetch === true && this.#homes.formerHomes.has(region.name);
+    const comesHere = this.#homes?.hasToFetch === true && this.#lastWriteMsOf(region) < Infinity;
     for (const partition of this.#owned) {
       const up = region.ownersOf(partition).filter((owner) => regions.isUp(owner));
       const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
@@ -164,9 +173,16 @@ export class RegionHealing {
     // A comparison skips versions younger than `settleMs`. So it counts towards moving keys here only if the former home region's last
     // versions are at least that old.
     const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
-    const isForHome = latestMs >= (this.#homes?.formerHomes.get(region.name) ?? Infinity);
+    const isForHome = latestMs >= this.#lastWriteMsOf(region);
+    const isExhaustive = this.#homes?.isReconciling === true && this.#homes.hasToFetch;
+    const { unsettled } = arrivals;
     const session = new AntiEntropySession({
-      parts: { ...this.#options, pace: this.#pace, keep: (records) => arrivals.keep(records, peer) },
+      parts: {
+        ...this.#options,
+        pace: this.#pace,
+        isExhaustive,
+        keep: (records) => arrivals.keep(records, peer),
+      },
       exchange: new OwnerExchange({
         peer,
         calls: region.calls,
@@ -178,7 +194,8 @@ export class RegionHealing {
       progress: {
         onPartition: ({ partition, kind, theirs }) => {
           if (kind === 'failed') return;
-          if (isForHome && theirs === 'yes') this.#formerOwners.compared(partition, peer);
+          if (isForHome && theirs === 'yes' && arrivals.unsettled === unsettled)
+            this.#formerOwners.compared(partition, peer);
           // The comparison excluded versions younger than `settleMs`.
           this.#comparedAtMs.set(partition, beganAtMs - settleMs);
         },

@@ -12,11 +12,9 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import { keyBytes } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { runOf, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { LateVersion } from '../../core/ring/homes.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { PutRequest, RefusedRecord, StoredReply } from '../../protocol/messages.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
@@ -35,6 +33,8 @@ interface Stored {
 }
 
 export class RegionArrivals {
+  /** The number of late writes so far that could be neither applied nor overridden. */
+  unsettled = 0;
   readonly #nodeContext: NodeContext;
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
@@ -68,32 +68,25 @@ export class RegionArrivals {
    * overridden it.
    */
   async #store(arrived: readonly StoredRecord[], from: NodeId, pages?: readonly RunPage[]): Promise<Stored> {
-    const { homes, siblingKeys, observer } = this.#nodeContext;
+    const { homes, siblingKeys, agreement } = this.#nodeContext;
     const late = arrived.map((record) => (siblingKeys.has(record) ? undefined : homes?.lateVersion(record)));
-    if (late.every((each) => each === undefined)) return await this.#merge(arrived, from, pages);
-    const indexes = [...arrived.keys()].filter((index) => late[index] === undefined);
-    const inTime = indexes.flatMap((index) => arrived[index] ?? []);
-    const [{ holders, refusals }] = await Promise.all([
-      this.#merge(inTime, from, pages),
-      ...arrived.map(async (record, index) => {
+    const indexes = arrived.flatMap((record, index) => {
+      const isKeptOut = !siblingKeys.has(record) && homes?.awaitsReconciliation(record) === true;
+      return isKeptOut || late[index]?.isMergeable === false ? [] : index;
+    });
+    const mergeable = indexes.flatMap((index) => arrived[index] ?? []);
+    const { holders, refusals } = await this.#merge(mergeable, from, pages);
+    await Promise.all(
+      arrived.map(async (record, index) => {
         const known = late[index];
-        if (known !== undefined && (await this.#agreeOn(record, known))) observer.count('regions.adopted');
+        if (known !== undefined && !(await agreement.adopt(record, known))) this.unsettled++;
       }),
-    ]);
+    );
+    const heldBy = new Map(indexes.map((index, at) => [index, holders[at] ?? 0]));
     return {
-      holders: arrived.map((_, index) => holders[indexes.indexOf(index)] ?? 0),
+      holders: arrived.map((_, index) => heldBy.get(index) ?? 0),
       refusals: refusals.map((refusal) => ({ ...refusal, index: indexes[refusal.index] ?? 0 })),
     };
-  }
-
-  /** Runs a consensus round that applies a late write or overrides it. Resolves to true if an accept quorum holds the result. */
-  async #agreeOn(record: StoredRecord, { sinceMs, isPartOfTransaction }: LateVersion): Promise<boolean> {
-    const { agreement, nodeClock, config } = this.#nodeContext;
-    if (!isPartOfTransaction) return await agreement.adopt(record, sinceMs);
-    // Override the late write, by rewriting the current value with a ballot that is later than the write's timestamp.
-    if (!nodeClock.observe(record)) return false;
-    const place = { ...keyBytes(record.key.slice()), token: record.token };
-    return (await agreement.settle(place, config.timing.requestTimeoutMs)) !== undefined;
   }
 
   async #merge(arrived: readonly StoredRecord[], from: NodeId, pages?: readonly RunPage[]): Promise<Stored> {

@@ -318,13 +318,21 @@ export class RegionPeers {
     this.#heartbeat.setPeers(peers, Math.min(...levels), rank < 0 ? 0 : rank / members.length);
   }
 
-  /** The live nodes of a region. The key's replicas come first. */
+  /**
+   * The live nodes of a region, the key's replicas first. Nodes that cannot serve, such as one that is cut off from its own region, come
+   * last. The exception is a key with most of its replicas among those nodes: they may still form its quorum.
+   */
   #nodesFor(name: string, key: Uint8Array): readonly NodeId[] {
     const known = this.#known.find(({ region }) => region.name === name);
     const { record, heard } = known ?? {};
     const up = (record?.members ?? []).map(({ id }) => id).filter((id) => this.isUp(id));
     const owners = heard?.ownersOf(partitionOf(tokenOf(key), record?.owners.length ?? 1)) ?? [];
-    return [...owners.filter((id) => up.includes(id)), ...up.filter((id) => !owners.includes(id))];
+    const nodes = [...owners.filter((id) => up.includes(id)), ...up.filter((id) => !owners.includes(id))];
+    const unfit = nodes.filter((id) => this.conditionOf(id)?.naming?.isFit === false);
+    if (unfit.length === 0) return nodes;
+    const fit = nodes.filter((id) => !unfit.includes(id));
+    const areMostUnfit = 2 * owners.filter((id) => unfit.includes(id)).length > owners.length;
+    return areMostUnfit ? [...unfit, ...fit] : [...fit, ...unfit];
   }
 
   /** The name of the default home region, if that is another region and all its nodes are down; otherwise undefined. */

@@ -175,7 +175,10 @@ export class RegionRequests implements RegionsApi {
       throw badRequest(
         `this node is in region ${regions.here}. To fail over to ${other}, run the command in ${other}`,
       );
-    return takenByForce(regions, [...wanted.keys()], this.#hadUpToMs);
+    return takenByForce(regions, [...wanted.keys()], {
+      hadUpToMs: this.#hadUpToMs,
+      level: membership.record.level,
+    });
   }
 
   /** The wall-clock time (ms) up to which this region has replicated all of the other region's updates. */

@@ -73,6 +73,8 @@ export interface SessionParts {
   readonly vouching: Vouching;
   readonly pace: AntiEntropyPace;
   readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+  /** Whether to fetch every version in which the peer differs, even a recent one, or one that is older than the local version. */
+  readonly isExhaustive?: boolean;
   /** Stores fetched records, and resolves to the records that were refused. By default, records are stored on this node only. */
   readonly keep?: (records: readonly StoredRecord[]) => Promise<readonly RefusedRecord[]>;
 }
@@ -197,7 +199,7 @@ export class AntiEntropySession {
   async #walk(roots: readonly number[]): Promise<readonly number[] | undefined> {
     const { nodeContext, vouching, pace } = this.#parts;
     const urgent = roots.some((partition) => !vouching.vouchesFor(partition));
-    const upToMs = urgent ? undefined : this.#cutoffMs();
+    const upToMs = urgent || this.#parts.isExhaustive === true ? undefined : this.#cutoffMs();
     const { partitions } = nodeContext.placement;
     const walk = new TreeWalk({ roots, partitions, upToMs: upToMs ?? wallMsMax });
     const fetchedIn = new Set<number>();
@@ -248,7 +250,8 @@ export class AntiEntropySession {
           : heldInRanges(store, before, giveWay));
         // During a rebuild, also fetch versions that are older than the local ones. An older version may be a key group that a later blind
         // write has hidden on this node (see `#conflictsWithGroup`).
-        const wantsOlder = scope.upToMs === undefined && !this.#parts.nodeContext.groupKeys.isWhole;
+        const { isExhaustive = false, nodeContext } = this.#parts;
+        const wantsOlder = isExhaustive || (scope.upToMs === undefined && !nodeContext.groupKeys.isWhole);
         walk.onVersions({ own: wantsOlder ? [] : own, theirs: versions, rest: from, sparse });
         return;
       }
@@ -301,7 +304,8 @@ export class AntiEntropySession {
    * that the slices share one or a few disk commits.
    */
   async #merge(records: readonly StoredRecord[], fetchedIn: Set<number>): Promise<void> {
-    const { replica, checksum, placement } = this.#parts.nodeContext;
+    const { replica, checksum, placement, blockingKeys } = this.#parts.nodeContext;
+    const transfer = { kind: 'repair', peer: this.#exchange.peer } as const;
     const { vouching } = this.#parts;
     const origin = replica.arrivals.originOf('anti-entropy', this.#exchange.peer);
     const merges: Promise<void>[] = [];
@@ -322,8 +326,10 @@ export class AntiEntropySession {
         }
         if (refusal === undefined) {
           fetchedIn.add(partition);
+          blockingKeys?.onSettled(transfer, record);
           continue;
         }
+        if (refusal.code !== 'CLAIMED') blockingKeys?.onRefused(transfer, record, refusal.code);
         // A pending Paxos promise blocks this record. Marking the partition as unfinished could deadlock, because the round that would
         // clear the promise may need this node to vouch for the partition first.
         if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;

@@ -4,7 +4,9 @@
  *
  * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the tombstone
  * GC watermark (the time up to which all replicas have converged). In addition, the hint for a plain (non-Paxos) write is kept until a
- * quorum has stored or superseded the write (see W3 in replay-writes.ts).
+ * quorum has stored or superseded the write (see W3 in replay-writes.ts). The exception is the hint of a consensus version that
+ * the target keeps refusing, for example because the version's pages no longer exist. Such hints never count towards a quorum, so the hint is
+ * dropped and left to anti-entropy.
  *
  * Each target has its own task, so an unreachable target does not delay the others. A task sleeps until its target is reachable, sends
  * batches at a rate that the target can sustain, and backs off when the target fails or refuses them. Undelivered hints stay in the store,
@@ -142,13 +144,18 @@ export class HintedHandoff {
     return further.hasSettled ? config.timing.hintRetryMsMin : this.#backOff(target, pace, further.reason);
   }
 
-  /** Removes a hint if its target has stored the record, or has refused it as older than the tombstone GC watermark. */
+  /** Removes a hint if the invariant allows it, given the target's reply. */
   async #settle(target: NodeId, record: StoredRecord, refusal: ErrorCode | undefined): Promise<void> {
-    const { observer } = this.#nodeContext;
-    if (!isSettled(refusal)) return;
+    const { observer, blockingKeys } = this.#nodeContext;
+    const transfer = { kind: 'hint', peer: target } as const;
+    if (refusal !== undefined && !isSettled(refusal)) {
+      const isBlocking = blockingKeys?.onRefused(transfer, record, refusal) === true;
+      if (!isBlocking || !record.agreed || refusal.startsWith('DISK_')) return;
+    }
+    blockingKeys?.onSettled(transfer, record);
     await this.#store.removeHint(target, record);
-    if (refusal === 'STALE_VERSION') {
-      observer.count('hints.stale');
+    if (refusal !== undefined) {
+      observer.count(refusal === 'STALE_VERSION' ? 'hints.stale' : 'hints.abandoned');
       return;
     }
     this.#delivered++;

@@ -176,6 +176,14 @@ export class OwnershipHygiene {
   ): Promise<ReadonlyMap<StoredRecord, ErrorCode | undefined>> {
     if (records.length === 0) return new Map();
     const outcome = await handOver(this.#nodeContext, owner, records);
+    const { blockingKeys } = this.#nodeContext;
+    const transfer = { kind: 'handover', peer: owner } as const;
+    for (const [index, code] of outcome.kind === 'failed' ? [] : outcome.refusals.entries()) {
+      const record = records[index];
+      if (record === undefined) continue;
+      if (code === undefined || isSettled(code)) blockingKeys?.onSettled(transfer, record);
+      else blockingKeys?.onRefused(transfer, record, code);
+    }
     const refused = records
       .map(
         (record, index) => [record, outcome.kind === 'failed' ? undefined : outcome.refusals[index]] as const,

@@ -447,6 +447,7 @@ export class MemoryNode implements NodeApi {
       partitions: [led, { ...led, partition: 7, leader: 'n2' as NodeId, floorMs: 0, reason: '' }],
       straysRefused: 1,
       straysDropped: 2,
+      blockingKeys: [],
       lateWritesRefused: 3,
       collectedKeys: 4,
       collectedBytes: 500,

@@ -12,6 +12,7 @@ import type { FloorStatus, NodeApi } from '../../../replica/node-api.ts';
 import type { StoreStatus } from '../../../storage/store.ts';
 import { cachesJson } from '../admin/cache-settings.ts';
 import { scrubJson } from '../admin/maintenance-routes.ts';
+import type { User } from '../../access/users.ts';
 import { antiEntropyJson } from './anti-entropy-json.ts';
 import { prefersJson } from '../connection/error-reply.ts';
 import { decodeBase64, keyFieldsOf, checkKeyLength } from '../../values/json-key.ts';
@@ -85,7 +86,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
     route('GET /debug/load', 'monitor', () => json(loadJson(node))),
     route('GET /debug/hints', 'monitor', () => json(hintsJson(node, paths))),
     route('GET /debug/ae', 'monitor', ({ reply }) => json(antiEntropyJson(node.antiEntropy(), reply.user))),
-    route('GET /debug/floor', 'monitor', () => json(floorJson(node.floor()))),
+    route('GET /debug/floor', 'monitor', ({ reply }) => json(floorJson(node.floor(), reply.user))),
     route('GET /debug/persist', 'monitor', () =>
       json({
         ...persistenceJson(node.storage(), paths),
@@ -193,8 +194,8 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
   };
 }
 
-/** The tombstone GC watermark ("floor") of each partition. */
-export function floorJson(status: FloorStatus): Record<string, unknown> {
+/** The tombstone GC watermark ("floor") of each partition. A blocking key is named only if `user` may read it. */
+export function floorJson(status: FloorStatus, user?: User): Record<string, unknown> {
   return {
     promise_ms: status.promiseMs,
     strays_refused: status.straysRefused,
@@ -207,6 +208,13 @@ export function floorJson(status: FloorStatus): Record<string, unknown> {
       floor_ms: floorMs,
       leader: leader ?? null,
       reason,
+    })),
+    blocking_keys: status.blockingKeys.map(({ key, kind, peer, code, blockedMs }) => ({
+      ...(user?.mayRead(key) === false ? {} : keyFieldsOf(key)),
+      kind,
+      peer,
+      code,
+      blocked_ms: Math.round(blockedMs),
     })),
   };
 }

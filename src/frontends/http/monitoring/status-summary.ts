@@ -37,6 +37,18 @@ export type AntiEntropyPage = z.infer<typeof antiEntropySchema>;
 
 export const floorSchema = z.object({
   partitions: z.array(z.object({ partition: z.number(), floor_ms: z.number(), reason: z.string() })),
+  blocking_keys: z
+    .array(
+      z.object({
+        key: z.string().optional(),
+        key_base64: z.string().optional(),
+        kind: z.string(),
+        peer: z.string(),
+        code: z.string(),
+        blocked_ms: z.number(),
+      }),
+    )
+    .optional(),
 });
 export type FloorPage = z.infer<typeof floorSchema>;
 
@@ -122,7 +134,28 @@ export function healingRemarks(
   for (const [reason, count] of reasons) {
     remarks.push(`${name}: the tombstone floor of ${partitionsText(count)} is stalled: ${reason}`);
   }
+  const [first, ...others] = floor?.blocking_keys ?? [];
+  if (first !== undefined) {
+    const { kind, peer, code, blocked_ms: blockedMs } = first;
+    const what =
+      kind === 'repair'
+        ? `the version of ${blockingKeyText(first)} on ${peer} has been refused here`
+        : `${kind === 'hint' ? 'a hint' : 'a record'} of ${blockingKeyText(first)} could not be delivered to ${peer}`;
+    const more = others.length === 0 ? '' : `; /debug/floor lists ${others.length} more`;
+    remarks.push(
+      `${name}: ${what} for ${formatDuration(blockedMs)} (${code}), which holds back the tombstone floor${more}`,
+    );
+  }
   return remarks;
+}
+
+/** Names a key that holds back the tombstone floor. The key is absent if the user may not read it. */
+export function blockingKeyText({
+  key,
+  key_base64: base64,
+}: NonNullable<FloorPage['blocking_keys']>[number]): string {
+  if (key !== undefined) return `key ${JSON.stringify(key)}`;
+  return base64 === undefined ? 'a key that this user may not read' : `the key with base64 ${base64}`;
 }
 
 export const peersSchema = z.object({

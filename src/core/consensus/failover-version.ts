@@ -1,0 +1,40 @@
+/**
+ * Decides what becomes of a version that the former home region wrote, but had not replicated when this region took over the key
+ * (`LateVersion` in core/ring/homes.ts). The version is adopted unless a client has changed the key in this region since the takeover.
+ *
+ * Ballots cannot decide this, because a round may rewrite an unchanged value under a new ballot, and because an adoption is itself a round.
+ * So the rule compares write times. An adopted value keeps its original write time, which marks it as a copy.
+ */
+
+import { compareTimes } from '../hybrid-logical-clock.ts';
+import { compareDots } from '../record/dot.ts';
+import { valueTime, writtenOf, type VersionWithHistory } from '../record/history.ts';
+import type { LateVersion } from '../ring/homes.ts';
+
+/**
+ * - `adopt`: its value becomes the key's value.
+ * - `override`: it loses, and the key's value must be rewritten under a higher ballot, so that it also loses in the former home region.
+ * - `superseded`: it loses, and the stored version already has the higher ballot.
+ */
+export type FailoverFate = 'adopt' | 'override' | 'superseded';
+
+/** `base` is this region's version of the key. */
+export function decideFailoverFate(
+  version: VersionWithHistory & { readonly isIntent: boolean },
+  base: VersionWithHistory | undefined,
+  { sinceMs, isPartOfTransaction }: Pick<LateVersion, 'sinceMs' | 'isPartOfTransaction'>,
+): FailoverFate {
+  const isDropped = isPartOfTransaction && (version.isIntent || !hasTransactionOf(base, version));
+  if (base === undefined) return isDropped ? 'override' : 'adopt';
+  const written = writtenOf(base);
+  const isCopy = compareTimes(written, valueTime(base)) < 0;
+  const isChangedHere = written.wallMs > sinceMs && !isCopy;
+  if (!isDropped && !isChangedHere && compareTimes(writtenOf(version), written) > 0) return 'adopt';
+  return compareDots(base, version) >= 0 ? 'superseded' : 'override';
+}
+
+/** Whether `base` already includes the last multi-key transaction in the history of `version`. */
+function hasTransactionOf(base: VersionWithHistory | undefined, version: VersionWithHistory): boolean {
+  const [known, last] = [base?.history?.lastTransaction, version.history?.lastTransaction];
+  return known !== undefined && last !== undefined && compareTimes(known, last) >= 0;
+}

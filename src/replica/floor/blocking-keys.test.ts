@@ -1,0 +1,102 @@
+/** Hints that their target cannot store must not hold back the tombstone floor for ever, or unnoticed. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
+import {
+  bytes,
+  kill,
+  playOnStage,
+  second,
+  someValue,
+  type Stage,
+} from '../../../test/support/replica/stage-harness-contract.ts';
+import { statusAdvice } from '../../cli/output/status-advice.ts';
+import { floorJson } from '../../frontends/http/monitoring/status-routes.ts';
+import { floorSchema, healingRemarks } from '../../frontends/http/monitoring/status-summary.ts';
+import type { Store } from '../../storage/store.ts';
+import { blockingAfterMs } from './blocking-keys.ts';
+
+const fields = Array.from({ length: 200 }, (_, at) => `field${at} ${'v'.repeat(100)}`).join(' ');
+
+async function withoutThird(
+  stage: Stage,
+  write: (ask: (command: string) => Promise<unknown>) => Promise<void>,
+): Promise<void> {
+  kill(stage.machine(3));
+  await stage.world.sleep(5 * second);
+  const client = new SimulatedRedis(stage.world).connect(stage.machine(1)) ?? assert.fail();
+  await write((command) => client.ask(command));
+  assert.ok(stage.node(1).hints().count > 0);
+  await stage.cluster.startAll(10 * second);
+}
+
+function hasNoHints({ cluster }: Stage, withinMs: number): Promise<boolean> {
+  return cluster.waitUntil(
+    () => cluster.nodes.every(({ api }) => api?.hints().count === 0),
+    withinMs * 1_000,
+  );
+}
+
+test('the hint of a large collection that the cache has evicted is dropped at once', () =>
+  playOnStage({ caches: [{ prefix: 'cache:', bytes: 100_000 }] }, async (stage) => {
+    await withoutThird(stage, async (ask) => {
+      await ask(`HSET cache:page ${fields}`);
+      for (let at = 0; at < 60; at++) {
+        await stage.world.sleep(second / 2);
+        await ask(`SET cache:filler${at} ${'x'.repeat(5_000)}`);
+      }
+      assert.deepEqual(await ask('KEYS cache:page'), []);
+    });
+    assert.ok(await hasNoHints(stage, blockingAfterMs / 2));
+  }));
+
+test('the hint of a consensus version whose pages no node can supply is dropped in the end', async () => {
+  let arePagesLost = false;
+  const aroundStore = (store: Store): Store => {
+    const get = store.pages.get.bind(store.pages);
+    store.pages.get = (tree, name) => (arePagesLost ? undefined : get(tree, name));
+    return store;
+  };
+  await playOnStage({ aroundStore }, async (stage) => {
+    await withoutThird(stage, async (ask) => {
+      await ask(`HSET page ${fields}`);
+      await stage.world.sleep(second);
+      arePagesLost = true;
+    });
+    assert.ok(await hasNoHints(stage, 3 * blockingAfterMs));
+    await stage.world.sleep(blockingAfterMs * 1_000);
+    const [blocking] = stage.node(3).floor().blockingKeys;
+    assert.deepEqual([blocking?.kind, blocking?.key], ['repair', bytes('page')]);
+  });
+});
+
+test('status names the key of a hint that its target keeps refusing, and a remedy', () =>
+  playOnStage({}, async (stage) => {
+    const { disk } = stage.machine(3);
+    const endFault = disk.failNext({
+      operation: 'write',
+      pathIncludes: 'log/',
+      times: Infinity,
+      code: 'DISK_FULL',
+    });
+    await stage.node(1).put({ key: bytes('cart/7'), value: someValue });
+    await stage.world.sleep(3 * blockingAfterMs * 1_000);
+    const floor = floorSchema.parse(floorJson(stage.node(1).floor()));
+    assert.match(
+      healingRemarks('n1', undefined, floor).join('\n'),
+      /n1: a hint of key "cart\/7" could not be delivered to n3 for \d+s \(DISK_FULL\), which holds back the tombstone floor/,
+    );
+    const advice = statusAdvice(
+      [{ id: 'n1', node: 'n1', isUp: true, floor }],
+      (...words) => words.join(' '),
+      0,
+    );
+    assert.deepEqual(advice, [
+      'Add disk space on n3, or repair its disk, so that it can store key "cart/7".',
+    ]);
+    endFault();
+    assert.ok(await hasNoHints(stage, 60_000));
+    assert.deepEqual(stage.node(1).floor().blockingKeys, []);
+  }));

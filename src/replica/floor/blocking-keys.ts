@@ -1,0 +1,88 @@
+/**
+ * Tracks records that a live replica keeps refusing. Each such record keeps the replicas from converging, and so holds back the tombstone
+ * floor. The floor's own status can name only the nodes involved, so this node reports the keys to the operator.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import type { ErrorCode } from '../../core/errors.ts';
+import { copyOf } from '../../core/record/key-bytes.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { textOfToken } from '../../core/ring/token.ts';
+import type { Clock } from '../../ports/clock.ts';
+
+export interface Transfer {
+  /**
+   * - `hint`: this node delivers a hint to `peer`.
+   * - `repair`: this node fetches a version from `peer` by anti-entropy, and refuses it itself.
+   * - `handover`: this node hands a record that it does not own to `peer`.
+   */
+  readonly kind: 'hint' | 'repair' | 'handover';
+  readonly peer: NodeId;
+}
+
+export interface BlockingKey extends Transfer {
+  readonly key: Uint8Array;
+  /** The error code of the latest refusal. */
+  readonly code: ErrorCode;
+  /** The time since the first refusal. */
+  readonly blockedMs: number;
+}
+
+/** Refusals are common while nodes start or keys are contended, so a key counts as blocking only once it has been refused for this long. */
+export const blockingAfterMs = 15_000;
+/** A key that has not been refused for this long is forgotten. Transfers are retried more often than this. */
+const forgottenAfterMs = 120_000;
+/** The operator needs examples, not the whole list. */
+const keysMax = 100;
+
+interface Refusal extends Omit<BlockingKey, 'blockedMs'> {
+  readonly firstAtMs: number;
+  readonly lastAtMs: number;
+}
+
+export class BlockingKeys {
+  readonly #clock: Pick<Clock, 'monotonicNow'>;
+  readonly #refusals = new Map<string, Refusal>();
+
+  constructor(clock: Pick<Clock, 'monotonicNow'>) {
+    this.#clock = clock;
+  }
+
+  /** Records a refusal. Returns whether the record's key has been refused for long enough to count as blocking. */
+  onRefused({ kind, peer }: Transfer, record: StoredRecord, code: ErrorCode): boolean {
+    const nowMs = this.#clock.monotonicNow();
+    const name = nameOf({ kind, peer }, record);
+    const known = this.#refusals.get(name);
+    if (known === undefined && this.#refusals.size >= keysMax) this.#forgetOld(nowMs);
+    if (known === undefined && this.#refusals.size >= keysMax) return false;
+    const firstAtMs =
+      known !== undefined && nowMs - known.lastAtMs < forgottenAfterMs ? known.firstAtMs : nowMs;
+    const key = known?.key ?? copyOf(record.key);
+    this.#refusals.set(name, { kind, peer, key, code, firstAtMs, lastAtMs: nowMs });
+    return nowMs - firstAtMs >= blockingAfterMs;
+  }
+
+  /** Records that a transfer of the record's key has succeeded, or is no longer needed. */
+  onSettled(transfer: Transfer, record: StoredRecord): void {
+    if (this.#refusals.size > 0) this.#refusals.delete(nameOf(transfer, record));
+  }
+
+  /** The blocking keys, the longest refused first. */
+  list(): readonly BlockingKey[] {
+    this.#forgetOld(this.#clock.monotonicNow());
+    return [...this.#refusals.values()]
+      .map(({ firstAtMs, lastAtMs, ...refusal }) => ({ ...refusal, blockedMs: lastAtMs - firstAtMs }))
+      .filter(({ blockedMs }) => blockedMs >= blockingAfterMs)
+      .toSorted((left, right) => right.blockedMs - left.blockedMs);
+  }
+
+  #forgetOld(nowMs: number): void {
+    for (const [name, { lastAtMs }] of this.#refusals) {
+      if (nowMs - lastAtMs >= forgottenAfterMs) this.#refusals.delete(name);
+    }
+  }
+}
+
+function nameOf({ kind, peer }: Transfer, { token }: StoredRecord): string {
+  return `${kind} ${peer} ${textOfToken(token)}`;
+}

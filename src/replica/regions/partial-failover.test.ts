@@ -1,0 +1,143 @@
+/** Redis clients in two regions, while the link or a part of the home region fails. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
+import { bytes } from '../../../test/support/replica/stage-harness-contract.ts';
+import {
+  areInSync,
+  first,
+  playInRegions,
+  second,
+  type TwoRegions,
+} from '../../../test/support/sim/two-regions.ts';
+import type { SimNode } from '../../sim/sim-node.ts';
+
+type Ask = (node: SimNode | undefined, ...commands: readonly string[]) => Promise<unknown>;
+
+/** Links the regions. The returned function sends commands on a new connection, and resolves to the last reply. */
+async function linked(regions: TwoRegions): Promise<Ask> {
+  await regions.join();
+  const redis = new SimulatedRedis(regions.world);
+  const ask: Ask = async (node, ...commands) => {
+    const client = (node && redis.connect(node)) ?? assert.fail('the node serves');
+    let reply: unknown;
+    for (const command of commands) reply = await client.ask(command);
+    return reply;
+  };
+  for (const node of [...regions.eu.nodes, ...regions.us.nodes]) await ask(node, 'PING');
+  return ask;
+}
+
+async function takeOver({ us, until }: TwoRegions, prefix: string): Promise<void> {
+  const { members } = first(us);
+  await until(() => members.regions.status()[0]?.up.length === 0);
+  await members.regions.giveKeys(new Map([[prefix, 'us']]), { acceptLoss: true });
+  await until(() =>
+    us.nodes.every(({ api }) =>
+      api?.members.record.regions?.homes?.some((entry) => entry.prefix === prefix && entry.state === 'open'),
+    ),
+  );
+}
+
+async function reconcile(regions: TwoRegions): Promise<void> {
+  regions.mend();
+  const isDone = ({ api }: SimNode): boolean =>
+    api?.members.record.regions?.homes?.every(({ isReconciling }) => isReconciling !== true) === true;
+  await regions.until(() => [...regions.eu.nodes, ...regions.us.nodes].every(isDone) && areInSync(regions));
+}
+
+for (const nodes of [3, 5]) {
+  test(`a list that only the former home's clients write keeps every entry, on ${nodes} nodes`, () =>
+    playInRegions({ nodes }, async (regions) => {
+      const { eu, us, world } = regions;
+      const ask = await linked(regions);
+      regions.cut();
+      await takeOver(regions, 'order:');
+      const run = { isOver: false, acknowledged: 0 };
+      const writing = (async (): Promise<void> => {
+        for (; !run.isOver; await world.sleep(100_000)) {
+          if (typeof (await ask(eu.nodes[0], 'RPUSH order:log x')) === 'number') run.acknowledged++;
+        }
+      })();
+      await world.sleep(5 * second);
+      const duringPartition = run.acknowledged;
+      regions.mend();
+      await world.sleep(25 * second);
+      run.isOver = true;
+      await writing;
+      assert.ok(duringPartition > 30 && run.acknowledged > duringPartition + 30, 'writes resume');
+      assert.equal(await ask(us.nodes[0], 'LLEN order:log'), run.acknowledged);
+    }));
+}
+
+test('a write of the former home is applied although the new home has rewritten the older value', () =>
+  playInRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    const keys = ['order:early', 'order:late', 'order:new'];
+    await ask(eu.nodes[0], 'INCR order:early', 'INCR order:late');
+    await until(() => areInSync(regions));
+    regions.cut();
+    await ask(eu.nodes[0], 'INCR order:early');
+    await takeOver(regions, 'order:');
+    await ask(eu.nodes[0], 'INCR order:late', 'INCR order:new');
+    await world.sleep(second);
+    for (const key of keys) {
+      const decide = () => ({ changes: [], answer: undefined });
+      assert.equal(
+        (await first(us).changeTogether({ key: bytes(key), decide, isLatest: true })).kind,
+        'done',
+      );
+    }
+    await reconcile(regions);
+    for (const { nodes } of [us, eu])
+      assert.deepEqual(await ask(nodes[1], `MGET ${keys.join(' ')}`), ['2', '2', '1']);
+  }));
+
+test('a second failover keeps the writes to keys whose transactions had been replicated', () =>
+  playInRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    await ask(eu.nodes[0], 'MULTI', 'INCR cart:a', 'INCR cart:b', 'EXEC');
+    await until(() => areInSync(regions));
+    await world.sleep(second);
+    regions.cut();
+    for (const prefix of ['order:', 'cart:']) await takeOver(regions, prefix);
+    await ask(eu.nodes[0], 'INCR cart:a', 'MULTI', 'INCR cart:b', 'INCR cart:c', 'EXEC');
+    await reconcile(regions);
+    assert.deepEqual(await ask(us.nodes[0], 'MGET cart:a cart:b cart:c'), ['2', '1', null]);
+  }));
+
+test('the follower forwards nothing to a home node that is cut off from its own region', () =>
+  playInRegions({}, async (regions) => {
+    const { eu, us, world } = regions;
+    const ask = await linked(regions);
+    const ids = eu.nodes.map(({ id }) => id);
+    eu.network.partition(ids.slice(0, 1), ids.slice(1));
+    await world.sleep(10 * second);
+    for (let at = 0; at < 20; at++) assert.equal(await ask(us.nodes[at % 3], `INCR count:${at}`), 1);
+  }));
+
+test('EXPIRE on an active-active key succeeds at any age of the value, and loses to later writes in both regions', () =>
+  playInRegions({}, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await linked(regions);
+    await first(eu).members.regions.giveKeys(new Map([['session:', 'any']]));
+    await until(() => [...eu.nodes, ...us.nodes].every(({ api }) => api?.isFree(bytes('session:1'))));
+    const sessions = Array.from({ length: 60 }, async (_, at) => {
+      const [key, later] = [`session:${at}`, at % 3 === 0 ? 'again' : null];
+      await world.sleep(at * 37_000);
+      await ask(eu.nodes[0], `SET ${key} in EX 600`);
+      await world.sleep(at < 40 ? 50_000 : (at - 40) * 400_000);
+      for (const ttl of [3_000, 3_600]) assert.equal(await ask(eu.nodes[at % 3], `EXPIRE ${key} ${ttl}`), 1);
+      assert.ok(Number(await ask(eu.nodes[1], `TTL ${key}`)) > 3_000);
+      await world.sleep(at % 4 === 1 ? 100_000 : 20_000);
+      await ask((at % 2 === 0 ? eu : us).nodes[1], later === null ? `DEL ${key}` : `SET ${key} ${later}`);
+      return { key, later };
+    });
+    const written = await Promise.all(sessions);
+    await until(() => areInSync(regions));
+    for (const { key, later } of written) assert.equal(await ask(eu.nodes[2], `GET ${key}`), later, key);
+  }));

@@ -1,0 +1,107 @@
+/** The rules that keep the guarantees where features meet: workers and hints, caches and backups, regions and consensus. */
+
+import type { Mutation } from './mutation.ts';
+
+const copies = ['src/replica/requests/separate-copies.test.ts'];
+const failover = ['src/replica/regions/partial-failover.test.ts'];
+const contention = ['src/replica/consensus/contention.test.ts'];
+const blocking = ['src/replica/floor/blocking-keys.test.ts'];
+
+export const interactionMutations: readonly Mutation[] = [
+  {
+    name: 'workers-count-as-one-copy',
+    guarantee: 'a hint counts only on a machine that has no other copy of the write',
+    file: 'src/replica/requests/routing.ts',
+    find: 'if (machines === undefined) return !holders.has(node);',
+    replace: 'if (owners.length > 0 || machines === undefined) return !holders.has(node);',
+    tests: copies,
+  },
+  {
+    name: 'replicas-are-on-different-machines',
+    guarantee: 'with fewer zones than replicas, no machine owns two replicas of a key',
+    file: 'src/core/ring/placement-machines.ts',
+    find: 'chosen[at] = best;',
+    replace: '',
+    tests: ['src/core/ring/placement-machines.test.ts'],
+  },
+  {
+    name: 'a-full-hint-store-takes-other-hints',
+    guarantee: 'a write succeeds if a fallback can store a hint for any replica that missed it',
+    file: 'src/replica/requests/coordinate-write.ts',
+    find: 'else if (asked.counts !== 0)',
+    replace: 'else if (asked.counts < 0)',
+    tests: copies,
+  },
+  {
+    name: 'expire-follows-its-value',
+    guarantee: 'EXPIRE on an active-active key never undoes a later write',
+    file: 'src/core/record/former-dot.ts',
+    find: '!isFormer(held) && place.wallMs > beforeMs',
+    replace: 'place.wallMs < 0',
+    tests: failover,
+  },
+  {
+    name: 'former-home-waits-for-reconciliation',
+    guarantee: 'a forwarded write does not hide the unreplicated writes of the former home region',
+    file: 'src/core/ring/homes.ts',
+    find: 'if (entry.isReconciling === true && entry.home !== regions.here) return moving;',
+    replace: '',
+    tests: failover,
+  },
+  {
+    name: 'reconciliation-fetches-older-versions',
+    guarantee: "a rewrite in the new home region does not hide the former home region's write",
+    file: 'src/replica/repair/anti-entropy-session.ts',
+    find: 'isExhaustive || (scope.upToMs',
+    replace: '(scope.upToMs',
+    tests: failover,
+  },
+  {
+    name: 'follower-avoids-unfit-home-nodes',
+    guarantee: 'writes are not forwarded to a node that has no quorum',
+    file: 'src/replica/regions/region-peers.ts',
+    find: 'if (unfit.length === 0) return nodes;',
+    replace: 'if (unfit.length >= 0) return nodes;',
+    tests: failover,
+  },
+  {
+    name: 'contended-histories-grow',
+    guarantee: 'on a healthy cluster, an update of a hot key gets a definite answer',
+    file: 'src/core/record/history.ts',
+    find: 'return Math.min(longAncestorsMax, recent.length + 1);',
+    replace: 'return ancestorsMax;',
+    tests: contention,
+  },
+  {
+    name: 'ledgers-need-a-quorum',
+    guarantee: 'a transaction does not depend on nodes that hold none of its keys',
+    file: 'src/replica/transactions/transaction-ledgers.ts',
+    find: 'return ledgers.find(hasQuorum)?.key;',
+    replace: 'return ledgers.some(hasQuorum) ? this.#keys?.[0] : undefined;',
+    tests: contention,
+  },
+  {
+    name: 'evicted-trees-are-not-fetched',
+    guarantee: 'the hint of an evicted collection does not wait for pages that are gone',
+    file: 'src/replica/replica.ts',
+    find: 'if (record.wallMs <= this.#store.cutoffFor(record)) return true;',
+    replace: '',
+    tests: blocking,
+  },
+  {
+    name: 'undeliverable-consensus-hints-go',
+    guarantee: 'no hint of a consensus version stays for ever',
+    file: 'src/replica/repair/hinted-handoff.ts',
+    find: "if (!isBlocking || !record.agreed || refusal.startsWith('DISK_')) return;",
+    replace: 'if (isBlocking || !isBlocking) return;',
+    tests: blocking,
+  },
+  {
+    name: 'merge-respects-cutoffs',
+    guarantee: 'merging a backup revives no cache key whose delete was evicted',
+    file: 'src/tools/backup/backup-records.ts',
+    find: 'return this.#cutoffs.some((cutoffs) => cutoffs.isGone(record));',
+    replace: 'return record.wallMs < 0;',
+    tests: ['src/tools/backup/merge-backup.test.ts'],
+  },
+];
