@@ -74,7 +74,7 @@ test('a version is late if another region wrote it after the key had moved here'
   const known = new Homes();
   const regions = { here: 'us', home: 'eu', others, formerNodes: ['u9' as NodeId] };
   known.follow({ ...regions, homes: [{ ...open, prefix: 'order:', home: 'us' }] }, ['u1' as NodeId]);
-  const late = { sinceMs: 5, isPartOfTransaction: false };
+  const late = { sinceMs: 5, isPartOfTransaction: false, isMergeable: false };
   assert.deepEqual(known.lateVersion(versionOf('order:7', 6)), late);
   // No node here knows its writer, which joined and left while its region was cut off.
   assert.deepEqual(known.lateVersion(versionOf('order:7', 6, { actor: 'e9.abc' })), late);
