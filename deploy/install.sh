@@ -8,6 +8,9 @@ set -eu
 umask 022
 PATH=$PATH:/usr/sbin:/sbin
 config=/etc/mini-dynamo
+# init fills in the machine's IP address, unless it goes by a host name.
+host=
+wrong_machine='If the wrong folder was installed, see docs/operations/runbooks.md#undo-an-installation-on-the-wrong-machine'
 
 fail() {
   echo "$*" >&2
@@ -23,14 +26,22 @@ keep() {
   fi
 }
 
+# Whether the node has to listen on an IP address that this machine lacks.
+lacks_address() {
+  [ -n "$host" ] && grep -qF "$host" "$config/nodes.json" && ! grep -qrse --listen /etc/systemd/system/mini-dynamo.service* &&
+    ! node -e 'net.createServer().listen(0, process.argv[1], () => process.exit())' "$host" 2> /dev/null
+}
+
 [ "$(id -u)" = 0 ] || fail 'Run this as root.'
 package=${1:+$(realpath "$1")}
 cd "$(dirname "$0")"
-name=$(basename ./*.key .key)
-[ -f "$name.crt" ] || fail "$PWD is not the folder of a machine."
+pair=$(basename ./*.key .key)
+name=${pair%.node}
+[ -f "$pair.crt" ] || fail "$PWD is not the folder of a machine."
 if [ -e "$config/ca.crt" ]; then
-  [ -e "$config/$name.key" ] || fail "$config belongs to another node than $name."
-  grep -qF -e "$(sed -n 2p ca.crt)" "$config/ca.crt" || fail "$config belongs to a cluster with another authority."
+  [ -e "$config/$pair.key" ] || fail "$config belongs to another node than $name. $wrong_machine"
+  grep -qF -e "$(sed -n 2p ca.crt)" "$config/ca.crt" ||
+    fail "$config/ca.crt lacks the CA of this folder. To replace the CA, see docs/operations/runbooks.md#replace-the-ca. $wrong_machine"
 fi
 
 [ -z "$package" ] || npm install --global --no-audit --no-fund "$package"
@@ -38,7 +49,7 @@ command -v mini-dynamo > /dev/null || fail "mini-dynamo is not installed: run sh
 id mini-dynamo > /dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin mini-dynamo
 
 mkdir -p "$config"
-install -g mini-dynamo -m 640 "$name.key" "$name.crt" "$config"
+install -g mini-dynamo -m 640 "$pair.key" "$pair.crt" "$config"
 keep nodes.json "$config" mini-dynamo 640
 keep users.json "$config" mini-dynamo 640
 keep admin.env "$config" root 600
@@ -55,6 +66,9 @@ fi
 tries=0
 until mini-dynamo health --in /var/lib/mini-dynamo > /dev/null 2>&1; do
   tries=$((tries + 1))
+  if [ "$tries" = 5 ] && lacks_address; then
+    fail "$name cannot start, because this machine does not have the address $host. $wrong_machine"
+  fi
   if [ "$tries" -ge 120 ] || systemctl is-failed --quiet mini-dynamo; then
     mini-dynamo health --in /var/lib/mini-dynamo >&2 || true
     fail "$name is not healthy. The reason is in: journalctl --unit mini-dynamo"

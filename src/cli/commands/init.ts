@@ -1,12 +1,13 @@
 /** `mini-dynamo init`: writes a folder for each machine of a production cluster, and prints what to copy and run. */
 
+import { isIPv4 } from 'node:net';
 import { basename, join, resolve } from 'node:path';
 
 import { Command, Option } from 'commander';
 
 import { loginVariable } from '../../program/api-client/login.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
-import { addMachines, createCluster, renewCertificates } from '../init/cluster-folder.ts';
+import { addMachines, createCluster, renewCertificates, replaceAuthority } from '../init/cluster-folder.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { withExamples } from '../options/command-options.ts';
 import { printedCommand, quoted } from '../../program/printed-command.ts';
@@ -15,12 +16,16 @@ import { formatTable, remark, say } from '../../program/terminal.ts';
 interface InitOptions {
   readonly add?: boolean;
   readonly renew?: boolean;
+  readonly newCa?: boolean;
   readonly name?: string;
   readonly san: readonly string[];
 }
 
 /** The name of the npm tarball that is copied to each machine. It matches docs/operations/production.md. */
 const packageFile = 'mini-dynamo.tgz';
+
+/** Certificates are valid for less than this only if their CA expires earlier. */
+const shortValidityMs = 364 * 86_400_000;
 
 export const initCommand = withExamples(
   new Command('init')
@@ -36,6 +41,14 @@ export const initCommand = withExamples(
     )
     .addOption(
       new Option('--renew', 'issue new certificates for the named machines (default: all)').conflicts('name'),
+    )
+    .addOption(
+      new Option('--new-ca', 'replace the CA, whose key is lost or which expires').conflicts([
+        'add',
+        'renew',
+        'name',
+        'san',
+      ]),
     )
     .option(
       '--san <host>',
@@ -53,12 +66,24 @@ export const initCommand = withExamples(
 
 async function init(folder: string, words: readonly string[], options: InitOptions): Promise<void> {
   const hosts = options.san.map(parseHost);
-  if (options.renew === true) {
-    const renewed = await renewCertificates(folder, words, hosts);
+  if (options.newCa === true) {
+    if (words.length > 0)
+      throw new UsageFailure('--new-ca applies to the whole cluster, and takes no machines.');
+    await replaceAuthority(folder);
+    say(`${join(folder, 'ca.crt')} now has a new CA, followed by the former one unless that has expired.`);
     say(
-      'The new certificates are valid for a year. Install them with these commands; no restart is needed:\n',
+      'Give this file to all machines and clients before you renew the certificates: docs/operations/runbooks.md#replace-the-ca',
+    );
+    return;
+  }
+  if (options.renew === true) {
+    const { machines: renewed, expiresMs } = await renewCertificates(folder, words, hosts);
+    say(
+      `The new certificates are valid until ${new Date(expiresMs).toISOString().slice(0, 10)}. Install them with these commands; no restart is needed:\n`,
     );
     for (const machine of renewed) sayInstall(folder, machine, []);
+    if (expiresMs < Date.now() + shortValidityMs)
+      remark('The CA expires on that day. Replace it before: docs/operations/runbooks.md#replace-the-ca');
     return;
   }
   if (folder.includes('=') || words.length === 0) {
@@ -66,6 +91,14 @@ async function init(folder: string, words: readonly string[], options: InitOptio
     throw new UsageFailure(`Specify a folder followed by the machines, for example: ${example}`);
   }
   const machines = parseMachines(words);
+  for (const {
+    name,
+    address: { host },
+  } of machines) {
+    // A short form such as 10.0.0 is valid, but more likely a slip.
+    if (isIPv4(host) && !words.some((word) => word.includes(host)))
+      remark(`The address of ${name} is read as ${host}.`);
+  }
   if (options.add === true) await add(folder, machines, hosts);
   else await found(folder, machines, { hosts, name: options.name });
 }

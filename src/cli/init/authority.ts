@@ -17,6 +17,9 @@ import { CommandFailure } from '../../program/command-failure.ts';
 
 const authorityDays = 3_650;
 const certificateDays = 365;
+const dayMs = 86_400_000;
+/** A certificate is valid from an hour ago, so that machines whose clocks lag behind this one accept it. */
+const backdatingMs = 3_600_000;
 
 /** A certificate and its private key, as PEM. */
 export interface KeyPair {
@@ -27,13 +30,12 @@ export interface KeyPair {
 export async function createAuthority(clusterName: string): Promise<KeyPair> {
   const key = newKey();
   // The `O` field keeps the CA's subject distinct from a node's subject, even if the node has the same name as the cluster.
-  const config = configOf(`O = mini-dynamo\nCN = ${clusterName}`, [
+  // `OU` tells a cluster's CAs apart while one replaces another.
+  const config = configOf(`O = mini-dynamo\nOU = ${randomBytes(4).toString('hex')}\nCN = ${clusterName}`, [
     'basicConstraints = critical, CA:TRUE',
     'keyUsage = critical, keyCertSign, cRLSign',
   ]);
-  const cert = await openssl({ key, config }, [
-    `req -new -x509 -config config -key key ${signing(authorityDays)}`,
-  ]);
+  const cert = await sign({ key, config }, '-selfsign -keyfile key', Date.now() + authorityDays * dayMs);
   return { cert, key };
 }
 
@@ -52,11 +54,23 @@ export async function issueCertificate(
     'authorityKeyIdentifier = keyid',
     `subjectAltName = ${alternatives.join(', ')}`,
   ]);
-  const cert = await openssl({ key, config, 'ca.crt': authority.cert, 'ca.key': authority.key }, [
-    'req -new -config config -key key -out request',
-    `x509 -req -in request -CA ca.crt -CAkey ca.key -extfile config ${signing(certificateDays)}`,
-  ]);
+  const files = { key, config, 'ca.crt': authority.cert, 'ca.key': authority.key };
+  const endMs = Math.min(Date.now() + certificateDays * dayMs, expiryMsOf(authority.cert));
+  const cert = await sign(files, '-cert ca.crt -keyfile ca.key', endMs);
   return { cert, key };
+}
+
+/** When a certificate expires, in milliseconds since the Unix epoch. */
+export function expiryMsOf(cert: string): number {
+  return Date.parse(new X509Certificate(cert).validTo);
+}
+
+/** The certificates in a PEM file, each as PEM. */
+export function splitCertificates(text: string): readonly string[] {
+  return Array.from(
+    text.matchAll(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g),
+    ([cert]) => `${cert}\n`,
+  );
 }
 
 /** The host names and IP addresses of a certificate. */
@@ -74,11 +88,34 @@ function newKey(): string {
 
 function configOf(subject: string, extensions: readonly string[]): string {
   const request = ['[req]', 'prompt = no', 'distinguished_name = subject', '[subject]', subject];
-  return [...request, '[added]', 'subjectKeyIdentifier = hash', ...extensions, ''].join('\n');
+  const signer = [
+    '[ca]',
+    'default_ca = signer',
+    '[signer]',
+    'database = index',
+    'serial = serial',
+    'new_certs_dir = .',
+    'policy = policy',
+  ];
+  const policy = ['[policy]', 'O = optional', 'OU = optional', 'CN = supplied'];
+  return [...request, ...signer, ...policy, '[added]', 'subjectKeyIdentifier = hash', ...extensions, ''].join(
+    '\n',
+  );
 }
 
-function signing(days: number): string {
-  return `-extensions added -sha256 -days ${days} -set_serial 0x${randomBytes(16).toString('hex')}`;
+/** Signs a request for `files.key`. Before OpenSSL 3.4, only the command `ca` can set the start of a certificate. */
+function sign(files: Readonly<Record<string, string>>, signer: string, endMs: number): Promise<string> {
+  const validity = `-startdate ${formatTime(Date.now() - backdatingMs)} -enddate ${formatTime(endMs)}`;
+  return openssl({ ...files, index: '', serial: `40${randomBytes(15).toString('hex')}\n` }, [
+    'req -new -config config -key key -out request',
+    `ca -batch -notext -config config -extensions added -md sha256 -in request ${signer} ${validity}`,
+  ]);
+}
+
+/** Formats a time as RFC 5280 requires: with a two-digit year until 2049. */
+function formatTime(wallMs: number): string {
+  const digits = new Date(wallMs).toISOString().replaceAll(/\D/g, '').slice(0, 14);
+  return `${digits < '2050' ? digits.slice(2) : digits}Z`;
 }
 
 /** Writes `files` to a private temporary folder and runs the `openssl` commands there. Resolves to the last command's output. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
@@ -9,8 +9,8 @@ import { withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { tokenHashOf } from '../../frontends/access/password-hash.ts';
 import { credentialProblems } from '../../platform/tls/peer-certificate.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
-import { namesIn } from './authority.ts';
-import { addMachines, createCluster, renewCertificates } from './cluster-folder.ts';
+import { namesIn, splitCertificates } from './authority.ts';
+import { addMachines, createCluster, renewCertificates, replaceAuthority } from './cluster-folder.ts';
 import { parseMachines } from './machines.ts';
 
 const skip = withoutPosix || withoutProgram('openssl');
@@ -72,7 +72,7 @@ test('init never overwrites, and a refused call writes nothing', { skip }, async
   const add = (...words: readonly string[]): Promise<void> => addMachines(folder, parseMachines(words), []);
   await assert.rejects(
     createCluster(folder, { clusterName: 'shop', machines: parseMachines(['x=10.0.0.9']), hosts: [] }),
-    /never overwrites/,
+    /never overwrites files\. Choose another folder/,
   );
   await assert.rejects(add('d=10.0.0.4', 'a=10.0.0.1'), /a already exists, and init never overwrites/);
   await assert.rejects(add('a=10.0.0.9'), /The other machines know a as 10\.0\.0\.1:9001/);
@@ -108,7 +108,9 @@ test(
 test('a renewal makes new keys for the same names, and keeps the former ones', { skip }, async (context) => {
   const { folder, read } = await shop(context);
   const before = filesIn(folder);
-  assert.partialDeepStrictEqual(await renewCertificates(folder, ['b'], ['new.example.org']), [three[1]]);
+  assert.partialDeepStrictEqual(await renewCertificates(folder, ['b'], ['new.example.org']), {
+    machines: [three[1]],
+  });
   assert.deepEqual(namesIn(read('b/b.crt')), ['b', 'fd00::2', 'lb.example.org', 'new.example.org']);
   const after = filesIn(folder);
   assert.deepEqual(
@@ -118,4 +120,74 @@ test('a renewal makes new keys for the same names, and keeps the former ones', {
     ['b/b.crt', 'b/b.key'],
   );
   assert.ok(Object.values(before).every((text) => Object.values(after).includes(text)));
+});
+
+test(
+  'certificates are accepted by a machine whose clock lags by most of an hour',
+  { skip },
+  async (context) => {
+    const { read } = await shop(context);
+    const texts = { ca: read('ca.crt'), cert: read('a/a.crt'), key: read('a/a.key') };
+    assert.deepEqual(credentialProblems(texts, { names: ['a'], nowMs: Date.now() - 3_000_000 }), []);
+    assert.ok(Date.parse(new X509Certificate(texts.ca).validFrom) < Date.now() - 3_000_000);
+  },
+);
+
+test('a machine named ca has a certificate of its own beside that of the CA', { skip }, async (context) => {
+  const folder = join(await temporaryFolder(context), 'shop');
+  await createCluster(folder, {
+    clusterName: 'ca',
+    machines: parseMachines(['us=10.0.0.1', 'ca=10.0.0.2']),
+    hosts: [],
+  });
+  await renewCertificates(folder, ['ca'], []);
+  const files = filesIn(folder);
+  assert.equal(files['ca/ca.crt'], files['ca.crt']);
+  assert.deepEqual(namesIn(files['ca/ca.node.crt'] ?? ''), ['ca', '10.0.0.2']);
+  assert.match(files['ca/nodes.json'] ?? '', /"peerTls": .*"\{id\}\.node\.crt".*"\{id\}\.node\.key"/);
+});
+
+test(
+  'the Sentinel port is on the interfaces of the node, and machines on one host get different ports',
+  { skip },
+  async (context) => {
+    const { folder, read } = await shop(context);
+    await addMachines(folder, parseMachines(['d=10.0.0.1:26380']), []);
+    assert.deepEqual(
+      ['a', 'b', 'c', 'd'].map(
+        (name) =>
+          /^Environment=MINI_DYNAMO_SENTINEL_LISTEN=(.*)$/m.exec(read(`${name}/mini-dynamo.service`))?.[1],
+      ),
+      ['10.0.0.1:26379', '[fd00::2]:26379', ':26379', '10.0.0.1:26381'],
+    );
+  },
+);
+
+test(
+  'a new CA needs no key of the former one, and signs wherever it stands in ca.crt',
+  { skip },
+  async (context) => {
+    const { folder, read } = await shop(context);
+    const former = read('ca.crt');
+    writeFileSync(join(folder, 'ca.key'), read('a/a.key'));
+    await assert.rejects(
+      renewCertificates(folder, [], []),
+      /not the key of any certificate.*#replace-the-ca/,
+    );
+    rmSync(join(folder, 'ca.key'));
+    await replaceAuthority(folder);
+    const [fresh = '', ...others] = splitCertificates(read('a/ca.crt'));
+    assert.deepEqual(others, [former]);
+    writeFileSync(join(folder, 'ca.crt'), former + fresh);
+    await renewCertificates(folder, [], []);
+    const texts = { ca: fresh, cert: read('a/a.crt'), key: read('a/a.key') };
+    assert.deepEqual(credentialProblems(texts, { names: ['a'], nowMs: Date.now() }), []);
+  },
+);
+
+test('a certificate does not outlive its CA', { skip }, async (context) => {
+  const { folder, read } = await shop(context);
+  const endMs = Date.parse(new X509Certificate(read('ca.crt')).validTo);
+  context.mock.method(Date, 'now', () => endMs - 10 * 86_400_000);
+  assert.equal((await renewCertificates(folder, ['a'], [])).expiresMs, endMs);
 });

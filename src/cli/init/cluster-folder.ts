@@ -5,10 +5,10 @@
  *   ca.crt, nodes.json, users.json   for commands that run in this folder, and for machines that are added
  *   admin.env, app.token, monitor.token
  *   <machine>/                       everything that this machine needs, with install.sh
- *   retired.<time>/                  certificates and keys from before a renewal
+ *   retired.<time>/                  certificates and keys from before a renewal, or before a new CA
  */
 
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
@@ -23,7 +23,14 @@ import { UsageFailure } from '../../program/command-failure.ts';
 import { parseJson, readJsonText } from '../../program/json-file.ts';
 import { lineOf, withMember } from '../../program/json-member.ts';
 import { reasonOf } from '../../program/system-error.ts';
-import { createAuthority, issueCertificate, namesIn, type KeyPair } from './authority.ts';
+import {
+  createAuthority,
+  expiryMsOf,
+  issueCertificate,
+  namesIn,
+  splitCertificates,
+  type KeyPair,
+} from './authority.ts';
 import type { Machine } from './machines.ts';
 
 /** File contents, keyed by their paths relative to the folder. */
@@ -36,6 +43,7 @@ const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
 /** The minimum partition count. The count cannot be changed later, so even the minimum is enough for dozens of machines. */
 const partitionsMin = 256;
 const partitionsOfMachine = 32;
+const usualSentinelPort = 26_379;
 
 /** Writes the folder of a new cluster. `hosts` are extra subject alternative names for every certificate. */
 export async function createCluster(
@@ -72,7 +80,7 @@ export async function createCluster(
     'monitor.token': `${monitor}\n`,
   };
   for (const machine of machines)
-    Object.assign(files, await machineFiles(machine, { shared, authority, hosts }));
+    Object.assign(files, await machineFiles(machine, { shared, authority, hosts, all: machines }));
   await create(folder, files);
 }
 
@@ -89,10 +97,11 @@ export async function addMachines(
   const present = await machinesIn(folder);
   const shared = {
     'users.json': await readJsonText(join(folder, 'users.json'), ''),
-    'ca.crt': authority.cert,
+    'ca.crt': await read(folder, 'ca.crt'),
     'admin.env': await read(folder, 'admin.env'),
   };
   const common = await commonNames(folder, present);
+  const all = [...listed, ...machines.filter((machine) => !isKnown(machine, listed))];
   const files = {};
   for (const machine of machines) {
     const through = listed.find(({ name }) => name !== machine.name)?.address;
@@ -106,6 +115,7 @@ export async function addMachines(
       authority,
       hosts: [...common, ...hosts],
       through,
+      all,
     };
     Object.assign(files, await machineFiles(machine, options));
   }
@@ -114,13 +124,13 @@ export async function addMachines(
 
 /**
  * Issues new keys and certificates for the named machines (default: all), keeping their subject alternative names. Resolves to the machines
- * whose certificates were renewed.
+ * whose certificates were renewed, and to the time at which these expire.
  */
 export async function renewCertificates(
   folder: string,
   names: readonly string[],
   hosts: readonly string[],
-): Promise<readonly Machine[]> {
+): Promise<{ readonly machines: readonly Machine[]; readonly expiresMs: number }> {
   const authority = await readAuthority(folder);
   const present = await machinesIn(folder);
   const unknown = names.find((name) => !present.includes(name));
@@ -132,19 +142,43 @@ export async function renewCertificates(
   const chosen = names.length === 0 ? present : [...new Set(names)];
   const files: Record<string, string> = {};
   const machines: Machine[] = [];
+  let expiresMs = Infinity;
   for (const name of chosen) {
     const listed = machinesOfFile(await read(folder, `${name}/nodes.json`), join(folder, name, 'nodes.json'));
     machines.push(...listed.filter((machine) => machine.name === name));
-    const former = namesIn(await read(folder, `${name}/${name}.crt`));
-    Object.assign(files, pairFiles(name, await issueCertificate(authority, name, [...former, ...hosts])));
+    const former = namesIn(await read(folder, `${pairPathOf(name)}.crt`));
+    const pair = await issueCertificate(authority, name, [...former, ...hosts]);
+    expiresMs = Math.min(expiresMs, expiryMsOf(pair.cert));
+    Object.assign(files, pairFiles(name, pair));
   }
+  await replace(folder, files);
+  return { machines, expiresMs };
+}
+
+/**
+ * Creates a new CA, which needs no `ca.key`. Every `ca.crt` in the folder then has the new CA first, followed by the former CAs that have
+ * not expired, so that nodes and clients can accept both while the certificates are renewed.
+ */
+export async function replaceAuthority(folder: string): Promise<void> {
+  const former = splitCertificates(await read(folder, 'ca.crt')).filter(
+    (cert) => expiryMsOf(cert) > Date.now(),
+  );
+  const nodesPath = join(folder, 'nodes.json');
+  const { config } = parseNodesFile(await readJsonText(nodesPath, ''), nodesPath);
+  const { cert, key } = await createAuthority(config.clusterName);
+  const paths = ['ca.crt', ...(await machinesIn(folder)).map((name) => `${name}/ca.crt`)];
+  const trusted = [cert, ...former].join('');
+  await replace(folder, { ...Object.fromEntries(paths.map((path) => [path, trusted])), 'ca.key': key });
+}
+
+/** Writes `files`, and moves those that they replace to a subfolder. */
+async function replace(folder: string, files: Files): Promise<void> {
   const retired = join(folder, `retired.${new Date().toISOString().replaceAll(':', '')}`);
   for (const path of Object.keys(files)) {
     await mkdir(dirname(join(retired, path)), { recursive: true, mode: 0o700 });
-    await rename(join(folder, path), join(retired, path));
+    if (existsSync(join(folder, path))) await rename(join(folder, path), join(retired, path));
     await writeFile(join(folder, path), files[path] ?? '', { flag: 'wx', mode: 0o600 });
   }
-  return machines;
 }
 
 async function machineFiles(
@@ -154,22 +188,40 @@ async function machineFiles(
     readonly authority: KeyPair;
     readonly hosts: readonly string[];
     readonly through?: Address;
+    /** All machines of the cluster, this one included. */
+    readonly all: readonly Machine[];
   },
 ): Promise<Files> {
-  const { shared, authority, hosts, through } = options;
+  const { shared, authority, hosts, through, all } = options;
+  const isByName = isIP(address.host) === 0;
+  const sentinel = formatAddress({
+    host: address.host,
+    port: chooseSentinelPorts(all).get(name) ?? usualSentinelPort,
+  });
   const serve = [
     `--id ${name}`,
     // A machine's own host name often resolves to a loopback address, so listen on all interfaces.
-    ...(isIP(address.host) === 0 ? [`--listen :${address.port}`] : []),
+    ...(isByName ? [`--listen :${address.port}`] : []),
     ...(through === undefined ? [] : [`--join ${formatAddress(through)}`]),
   ];
   const unit = (await read(deployFolder, 'mini-dynamo.service'))
     .replace(/^# %l .*\n/m, '')
-    .replace('--id %l', serve.join(' '));
+    .replace('--id %l', serve.join(' '))
+    .replace(
+      /^Environment=.*\n/m,
+      '$&# The port for Sentinel clients. It is a variable because earlier releases would refuse the flag.\n' +
+        `Environment=MINI_DYNAMO_SENTINEL_LISTEN=${isByName ? sentinel.slice(address.host.length) : sentinel}\n`,
+    );
   const own = {
     ...shared,
+    ...(collidesWithAuthority(name) && {
+      'nodes.json': shared['nodes.json'].replaceAll(/\{id\}(?=\.(?:crt|key)")/g, '{id}.node'),
+    }),
     'mini-dynamo.service': unit,
-    'install.sh': await read(deployFolder, 'install.sh'),
+    'install.sh': (await read(deployFolder, 'install.sh')).replace(
+      /^host=$/m,
+      `host=${isByName ? '' : address.host}`,
+    ),
   };
   return {
     ...Object.fromEntries(Object.entries(own).map(([file, text]) => [`${name}/${file}`, text])),
@@ -177,8 +229,34 @@ async function machineFiles(
   };
 }
 
+/** Gives each machine the first port from 26379 that no node or other machine on its host has. */
+function chooseSentinelPorts(machines: readonly Machine[]): ReadonlyMap<string, number> {
+  // A host name may lead to the same machine as another name or address, which is certain only for loopback.
+  const hostOf = ({ host }: Address): string =>
+    /^(?:localhost|127\.[\d.]+|::1)$/.test(host) ? 'localhost' : host;
+  const taken = new Set(machines.map(({ address }) => `${hostOf(address)} ${address.port}`));
+  return new Map(
+    machines.map(({ name, address }) => {
+      let port = usualSentinelPort;
+      while (taken.has(`${hostOf(address)} ${port}`)) port++;
+      taken.add(`${hostOf(address)} ${port}`);
+      return [name, port];
+    }),
+  );
+}
+
 function pairFiles(name: string, { cert, key }: KeyPair): Files {
-  return { [`${name}/${name}.crt`]: cert, [`${name}/${name}.key`]: key };
+  return { [`${pairPathOf(name)}.crt`]: cert, [`${pairPathOf(name)}.key`]: key };
+}
+
+/** The path of a machine's certificate and key, without their endings. */
+function pairPathOf(name: string): string {
+  return `${name}/${name}${collidesWithAuthority(name) ? '.node' : ''}`;
+}
+
+/** Whether `<name>.crt` is `ca.crt`, also on a file system that ignores case. */
+function collidesWithAuthority(name: string): boolean {
+  return name.toLowerCase() === 'ca';
 }
 
 function nodesFileText(clusterName: string, machines: readonly Machine[]): string {
@@ -239,28 +317,50 @@ function isKnown({ name, address }: Machine, listed: readonly Machine[]): boolea
 
 /** The names of the machines that have a folder. */
 async function machinesIn(folder: string): Promise<readonly string[]> {
-  return (await readdir(folder)).filter((name) => existsSync(join(folder, name, `${name}.crt`))).toSorted();
+  return (await readdir(folder))
+    .filter((name) => existsSync(join(folder, `${pairPathOf(name)}.crt`)))
+    .toSorted();
 }
 
 /** The subject alternative names that appear in every machine's certificate, such as a load balancer's host name. */
 async function commonNames(folder: string, machines: readonly string[]): Promise<readonly string[]> {
   const names = await Promise.all(
-    machines.map(async (name) => namesIn(await read(folder, `${name}/${name}.crt`))),
+    machines.map(async (name) => namesIn(await read(folder, `${pairPathOf(name)}.crt`))),
   );
   const [first = [], ...others] = names;
   return others.length === 0 ? [] : first.filter((name) => others.every((list) => list.includes(name)));
 }
 
+/** Reads `ca.key`, and the certificate in `ca.crt` that belongs to it. */
 async function readAuthority(folder: string): Promise<KeyPair> {
+  const remedy = 'replace the CA (docs/operations/runbooks.md#replace-the-ca)';
   if (!existsSync(join(folder, 'ca.key'))) {
-    throw new UsageFailure(`${folder} has no ca.key: specify the folder that init created for this cluster.`);
+    throw new UsageFailure(
+      `${folder} has no ca.key: specify the folder that init created for this cluster. If the key is lost, ${remedy}.`,
+    );
   }
-  const authority = { cert: await read(folder, 'ca.crt'), key: await read(folder, 'ca.key') };
-  const { validTo } = new X509Certificate(authority.cert);
-  if (Date.parse(validTo) > Date.now()) return authority;
+  const key = await read(folder, 'ca.key');
+  const [cert] = splitCertificates(await read(folder, 'ca.crt'))
+    .filter((each) => isKeyOf(each, key))
+    .toSorted((left, right) => expiryMsOf(right) - expiryMsOf(left));
+  if (cert === undefined) {
+    throw new UsageFailure(
+      `${join(folder, 'ca.key')} is not the key of any certificate in ca.crt: restore the key, or ${remedy}.`,
+    );
+  }
+  if (expiryMsOf(cert) > Date.now()) return { cert, key };
   throw new UsageFailure(
-    `The CA certificate in ${folder} expired on ${validTo}, so any certificate that it signs would be rejected.`,
+    `The CA certificate in ${folder} expired on ${new X509Certificate(cert).validTo}, so any certificate that it signs would be rejected: ${remedy}.`,
   );
+}
+
+function isKeyOf(cert: string, key: string): boolean {
+  try {
+    return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
+  } catch {
+    // One of the two is corrupt.
+    return false;
+  }
 }
 
 async function read(folder: string, path: string): Promise<string> {
@@ -278,9 +378,12 @@ async function create(folder: string, files: Files): Promise<void> {
     .map((path) => join(folder, path.split('/')[0] ?? ''))
     .find((path) => existsSync(path));
   if (taken !== undefined) {
-    throw new UsageFailure(
-      `${taken} already exists, and init never overwrites files. Remove it, or use --add to add a machine or --renew to renew certificates.`,
-    );
+    // The files of a running cluster cannot be made again, but a machine's folder can.
+    const advice =
+      'ca.key' in files
+        ? 'Choose another folder for a new cluster. For the cluster in this folder, use --add to add a machine or --renew to renew certificates.'
+        : 'To reinstall that machine, remove its folder first. To renew its certificate, use --renew.';
+    throw new UsageFailure(`${taken} already exists, and init never overwrites files. ${advice}`);
   }
   for (const [path, text] of Object.entries(files)) {
     await mkdir(dirname(join(folder, path)), { recursive: true, mode: 0o700 });

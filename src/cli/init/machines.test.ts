@@ -29,6 +29,9 @@ test('a wrong machine is refused with the cause', () => {
   assert.throws(() => read('a=0.0.0.0'), /an address that other nodes can connect to/);
   assert.throws(() => read('../a=10.0.0.1'), /the name must have 1 to 63 letters/);
   assert.throws(() => read('a=$(id)'), /the address must be/);
+  assert.throws(() => read('a=010.0.0.1:9001'), /010\.0\.0\.1 would be read as 8\.0\.0\.1/);
+  assert.throws(() => parseHost('10.0.0.010'), /would be read as 10\.0\.0\.8/);
+  assert.deepEqual(read('a=192.168.001.005'), ['a 192.168.1.5:9001']);
   assert.throws(() => parseHost('a,DNS:b'), /is not a host name/);
 });
 

@@ -32,7 +32,10 @@ export function parseMachines(words: readonly string[]): readonly Machine[] {
 /** Parses an extra subject alternative name for certificates: a host name or an IP address. Throws `UsageFailure`. */
 export function parseHost(text: string): string {
   const parsed = parseAddress(`${isIP(text) === 6 ? `[${text}]` : text}:${defaultPort}`);
-  if (parsed.ok && hostPattern.test(parsed.address.host)) return parsed.address.host;
+  if (parsed.ok && hostPattern.test(parsed.address.host)) {
+    refuseOctal(text, parsed.address.host);
+    return parsed.address.host;
+  }
   throw new UsageFailure(`${JSON.stringify(text)} is not a host name or IP address.`);
 }
 
@@ -48,6 +51,7 @@ function parseMachine(word: string): Machine {
     );
   }
   const { address } = parsed;
+  refuseOctal(where.replace(/:\d+$/, ''), address.host);
   if (at < 0 && isIP(address.host) !== 0)
     throw new UsageFailure(`${word} has no name: write store-1=${word}.`);
   const name = at < 0 ? (address.host.split('.')[0] ?? '') : word.slice(0, at);
@@ -57,4 +61,14 @@ function parseMachine(word: string): Machine {
     );
   }
   return { name, address };
+}
+
+/** Throws `UsageFailure` if a leading zero has made a part of the IPv4 address octal, so that `host` is not what was typed. */
+function refuseOctal(typed: string, host: string): void {
+  const parts = /[\d.]+$/.exec(typed)?.[0].split('.') ?? [];
+  if (isIP(host) === 4 && parts.some((part) => /^0\d/.test(part) && Number(part) > 7)) {
+    throw new UsageFailure(
+      `${typed} would be read as ${host}, because a leading zero means octal. Write it without leading zeros.`,
+    );
+  }
 }
