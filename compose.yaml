@@ -1,10 +1,11 @@
 # Three nodes, each with a volume of its own: `make docker-up`, then http://127.0.0.1:9001 to 9003.
+# Sentinel clients use the ports 26379 to 26381.
 # A fourth joins them while they run: `docker compose --profile more up -d` (docs/operations/membership.md).
 name: mini-dynamo
 
-x-node: &node
+x-node: &node # Only n1 builds the image: Compose fails if several services build one tag at once.
   image: mini-dynamo
-  build: .
+  pull_policy: never
   init: true
   restart: unless-stopped
   # Long enough to answer what is under way and close the log.
@@ -19,6 +20,7 @@ x-health: &health # A machine that is busy may take its time to start the proces
 services:
   n1:
     <<: *node
+    build: .
     hostname: n1
     command:
       [
@@ -32,7 +34,8 @@ services:
         '--data-dir',
         '/data',
       ]
-    ports: ['127.0.0.1:9001:9001']
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: '0.0.0.0:26379' }
+    ports: ['127.0.0.1:9001:9001', '127.0.0.1:26379:26379']
     volumes: ['n1:/data']
     healthcheck:
       <<: *health
@@ -53,7 +56,8 @@ services:
         '--data-dir',
         '/data',
       ]
-    ports: ['127.0.0.1:9002:9002']
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: '0.0.0.0:26380' }
+    ports: ['127.0.0.1:9002:9002', '127.0.0.1:26380:26380']
     volumes: ['n2:/data']
     healthcheck:
       <<: *health
@@ -74,7 +78,8 @@ services:
         '--data-dir',
         '/data',
       ]
-    ports: ['127.0.0.1:9003:9003']
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: '0.0.0.0:26381' }
+    ports: ['127.0.0.1:9003:9003', '127.0.0.1:26381:26381']
     volumes: ['n3:/data']
     healthcheck:
       <<: *health
@@ -98,7 +103,8 @@ services:
         '--data-dir',
         '/data',
       ]
-    ports: ['127.0.0.1:9004:9004']
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: '0.0.0.0:26382' }
+    ports: ['127.0.0.1:9004:9004', '127.0.0.1:26382:26382']
     volumes: ['n4:/data']
     healthcheck:
       <<: *health

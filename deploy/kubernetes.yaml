@@ -70,7 +70,7 @@ spec:
   ports: [{ name: node, port: 9001 }]
 ---
 # Source: mini-dynamo/templates/services.yaml
-# For HTTP clients: any node that is ready. A node speaks all protocols on its one port.
+# For HTTP clients: any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -81,7 +81,7 @@ spec:
   ports: [{ name: clients, port: 9001, targetPort: node }]
 ---
 # Source: mini-dynamo/templates/services.yaml
-# For Redis clients: any node that is ready. A node speaks all protocols on its one port.
+# For Redis clients: any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -92,7 +92,7 @@ spec:
   ports: [{ name: redis, port: 6379, targetPort: node }]
 ---
 # Source: mini-dynamo/templates/services.yaml
-# For Sentinel clients: any node that is ready. A node speaks all protocols on its one port.
+# For Sentinel clients: any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -173,7 +173,7 @@ spec:
             - serve
             - --id=$(POD_NAME)
             - --config=/etc/mini-dynamo/nodes.json
-            - --listen=0.0.0.0:9001
+            - --listen=:9001
             - --data-dir=/data/node
             - --log-format=json
           ports: [{ name: node, containerPort: 9001 }]
@@ -188,19 +188,21 @@ spec:
             tcpSocket: { port: node }
             periodSeconds: 5
             failureThreshold: 240
+          # Ready while most keys are available. A plain `/ready` needs all keys, so two lost pods of five would empty the Services.
           readinessProbe:
-            httpGet: { path: /ready, port: node }
+            httpGet: { path: '/ready?keys=most', port: node }
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
             preStop:
               exec:
                 # Waits until the others can do without this node, unless it has exited. It asks its own pod, so the name in
-                # a certificate is not checked.
+                # a certificate is not checked. The first pause lets the Services stop sending new connections.
                 command:
                   - sh
                   - -c
                   - |
+                    sleep 3
                     until node -e '
                       require("http")
                         .get({ host: "127.0.0.1", port: 9001, path: "/spare", rejectUnauthorized: false })
@@ -237,6 +239,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      activeDeadlineSeconds: 82800
       template:
         metadata:
           labels: { app.kubernetes.io/name: mini-dynamo-backup }

@@ -25,9 +25,7 @@ jobs:
         run: |
           mkdir release
           npm run --silent package -- release
-          version="${GITHUB_REF_NAME#v}"
-          helm package deploy/helm/mini-dynamo --version "$version" --app-version "$version" --destination chart
-          mv "chart/mini-dynamo-$version.tgz" "release/mini-dynamo-chart-$version.tgz"
+          node scripts/package-chart.mjs release "ghcr.io/$GITHUB_REPOSITORY"
           cd release
           sha256sum -- *.tgz > SHA256SUMS
       - uses: actions/upload-artifact@v4

@@ -19,7 +19,7 @@ import { promisify } from 'node:util';
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { createAuthority, issueCertificate } from '../../src/cli/init/authority.ts';
-import { eventually } from '../e2e/runbooks/manual.ts';
+import { blocksOf, eventually } from '../e2e/runbooks/manual.ts';
 import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
 
 const host = '127.0.0.1';
@@ -32,6 +32,8 @@ try {
   await startServers();
   await checkPlainManifests();
   await checkRelease();
+  await checkWaiting();
+  await checkUpgrade();
   console.log(
     `${execFileSync('kube-apiserver', ['--version'], { encoding: 'utf8' }).trim()} accepts the chart.`,
   );
@@ -111,14 +113,7 @@ async function checkRelease(): Promise<void> {
   await createAll('everything', render(everything));
 
   await createNamespace('release');
-  const helm = (...words: readonly string[]): Promise<unknown> =>
-    promisify(execFile)(
-      'helm',
-      [...words, '--kubeconfig', join(folder, 'config'), '--namespace', 'release'],
-      {
-        env: { ...process.env, HOME: folder },
-      },
-    );
+  const helm = helmIn('release');
   await helm('install', 'shop', chartFolder, ...everything);
   for (const replicas of [3, 5, 3]) {
     await helm('upgrade', 'shop', chartFolder, '--reuse-values', '--set', `replicas=${replicas}`);
@@ -128,6 +123,83 @@ async function checkRelease(): Promise<void> {
   await helm('uninstall', 'shop');
   const claim = await send('GET', '/api/v1/namespaces/release/persistentvolumeclaims/shop-backup');
   assert.doesNotMatch(claim, /deletionTimestamp/, 'the backups outlive the release');
+}
+
+/** `--wait` ends although no pod has mounted the backup claim. Once it is bound, the release takes it over. */
+async function checkWaiting(): Promise<void> {
+  await createNamespace('waiting');
+  const helm = helmIn('waiting');
+  const claim = '/api/v1/namespaces/waiting/persistentvolumeclaims/shop-backup';
+  const counts = {
+    replicas: 3,
+    readyReplicas: 3,
+    currentReplicas: 3,
+    updatedReplicas: 3,
+    availableReplicas: 3,
+  };
+  const status = { ...counts, observedGeneration: 1, currentRevision: 'a', updateRevision: 'a' };
+  await Promise.all([
+    helm('install', 'shop', chartFolder, '--wait', '--timeout=60s'),
+    eventually(() => send('PATCH', '/apis/apps/v1/namespaces/waiting/statefulsets/shop/status', { status })),
+  ]);
+  const uid = await uidOf(claim);
+  await helm('upgrade', 'shop', chartFolder, '--reuse-values', '--wait', '--timeout=60s');
+  await send('PATCH', `${claim}/status`, { status: { phase: 'Bound' } });
+  await helm('upgrade', 'shop', chartFolder, '--reuse-values');
+  assert.match(await helm('get', 'manifest', 'shop'), /kind: PersistentVolumeClaim/);
+  await helm('rollback', 'shop', '1');
+  await helm('uninstall', 'shop');
+  await helm('install', 'shop', chartFolder);
+  assert.equal(await uidOf(claim), uid);
+}
+
+/** The manual's upgrade from the chart of 0.3.0 keeps the claim, later upgrades keep the image, and a rollback works. */
+async function checkUpgrade(): Promise<void> {
+  const archive = execFileSync('git', ['archive', 'c19ced35', 'deploy/helm'], {
+    cwd: join(chartFolder, '../../..'),
+  });
+  execFileSync('tar', ['-x'], { cwd: folder, input: archive });
+  const [block = ''] = blocksOf('operations/kubernetes.md', 'Upgrade', 1);
+  const upgrade = /^helm (.*)/.exec(block)?.[1]?.split(' ').with(2, chartFolder) ?? [];
+  for (const phase of ['Pending', 'Bound']) {
+    const namespace = phase.toLowerCase();
+    await createNamespace(namespace);
+    const helm = helmIn(namespace);
+    const claim = `/api/v1/namespaces/${namespace}/persistentvolumeclaims/mini-dynamo-backup`;
+    const image = async (): Promise<unknown> => {
+      const set = await send('GET', `/apis/apps/v1/namespaces/${namespace}/statefulsets/mini-dynamo`);
+      return manifestOf(set, 'StatefulSet').spec.template.spec.containers[0]['image'];
+    };
+    await helm('install', 'mini-dynamo', join(folder, 'deploy/helm/mini-dynamo'), '--set', 'image=old:1');
+    await send('PATCH', `${claim}/status`, { status: { phase } });
+    const uid = await uidOf(claim);
+    await helm(...upgrade);
+    await helm(
+      'upgrade',
+      'mini-dynamo',
+      chartFolder,
+      '--reuse-values',
+      '--set',
+      'replicas=5,sentinel.enabled=true',
+    );
+    assert.equal(`image=${String(await image())}`, upgrade.at(-1));
+    await helm('rollback', 'mini-dynamo', '1');
+    assert.deepEqual([await image(), await uidOf(claim)], ['old:1', uid]);
+  }
+}
+
+/** Returns a function that runs Helm in a namespace, and resolves to its output. */
+function helmIn(namespace: string): (...words: readonly string[]) => Promise<string> {
+  const place = ['--kubeconfig', join(folder, 'config'), '--namespace', namespace];
+  const env = { ...process.env, HOME: folder };
+  return async (...words) => (await promisify(execFile)('helm', [...words, ...place], { env })).stdout;
+}
+
+/** The unique id of an object, which must not be marked for deletion. */
+async function uidOf(path: string): Promise<unknown> {
+  const { metadata } = manifestsIn(await send('GET', path))[0] ?? assert.fail(path);
+  assert.equal(metadata['deletionTimestamp'], undefined, path);
+  return metadata['uid'];
 }
 
 async function createNamespace(name: string): Promise<void> {
@@ -152,7 +224,10 @@ async function send(method: string, path: string, body?: unknown): Promise<strin
     {
       method,
       path,
-      headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
+      headers: {
+        authorization: `Bearer ${token}`,
+        'content-type': `application/${method === 'PATCH' ? 'merge-patch+' : ''}json`,
+      },
       ...(body !== undefined && { body: Buffer.from(JSON.stringify(body)) }),
       timeoutMs: 60_000,
     },

@@ -1,12 +1,14 @@
 /** The Helm chart. `test/e2e/runbooks.test.ts` starts what it renders, and `api-server-check.ts` gives that to an API server. */
 
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 
+import manifest from '../../package.json' with { type: 'json' };
 import { parseNodesFile } from '../../src/config/nodes-file.ts';
+import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { withoutPosix, withoutProgram } from '../support/skips.ts';
 import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
 
@@ -144,7 +146,42 @@ test(
     assert.equal(create, 'kubectl create --filename -');
     const { stdout } = spawnSync('sh', ['-c', command], { cwd: repository, encoding: 'utf8' });
     const images = [...stdout.matchAll(/^ *image: (.*)$/gm)].map(([, image]) => image);
-    assert.deepEqual(images, ['registry.example.org/mini-dynamo', 'registry.example.org/mini-dynamo']);
-    assert.equal(stdout.replaceAll('registry.example.org/', ''), plain);
+    assert.deepEqual(
+      images,
+      Array.from({ length: 2 }, () => `registry.example.org/mini-dynamo:${manifest.version}`),
+    );
+    assert.equal(stdout.replaceAll(images[0] ?? '', 'mini-dynamo'), plain);
   },
 );
+
+test(
+  'the Sentinel port is in the pods, the service and the network policy, and is off for values without it',
+  { skip },
+  () => {
+    const yaml = render(everything);
+    assert.deepEqual(manifestOf(yaml, 'StatefulSet').spec.template.spec.containers[0].env.at(-1), {
+      name: 'MINI_DYNAMO_SENTINEL_LISTEN',
+      value: ':26379',
+    });
+    for (const part of [
+      'name: sentinel, containerPort: 26379',
+      'port: 26379, targetPort: sentinel',
+      'port: 26379, protocol',
+    ]) {
+      assert.ok(yaml.includes(part), part);
+    }
+    // `--reuse-values` brings no defaults for values that the installed chart lacked.
+    assert.equal(render(['--set', 'sentinel=null,backup.deadlineSeconds=null']), render());
+  },
+);
+
+test('the released chart names the released image with its tag', { skip }, async (context) => {
+  const folder = await temporaryFolder(context);
+  execFileSync(process.execPath, ['scripts/package-chart.mjs', folder, 'ghcr.io/Shop/mini-dynamo'], {
+    cwd: repository,
+  });
+  const chart = path.join(folder, `mini-dynamo-chart-${manifest.version}.tgz`);
+  const yaml = execFileSync('helm', ['template', 'shop', chart], { encoding: 'utf8' });
+  const image = `image: ghcr.io/shop/mini-dynamo:${manifest.version}`;
+  assert.deepEqual(yaml.match(/image: .*/g), [image, image]);
+});

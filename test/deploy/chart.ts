@@ -13,7 +13,7 @@ export const everything = [
   'tls.secretName=certificates,users.secretName=logins,replicas=5,qualifiedAddresses=true,zoneSpread=DoNotSchedule',
   'serviceMonitor.enabled=true,serviceMonitor.labels.release=prometheus,storage.className=fast,backup.className=cheap',
   'networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=shop',
-  'imagePullSecrets[0].name=registry,nodeSelector.disk=ssd,tolerations[0].operator=Exists',
+  'imagePullSecrets[0].name=registry,nodeSelector.disk=ssd,tolerations[0].operator=Exists,sentinel.enabled=true',
 ].flatMap((values) => ['--set', values]);
 
 const named = z.object({ name: z.string() });
@@ -25,7 +25,10 @@ const podSchema = z.object({
       command: command.optional(),
       args: command,
       env: z.array(
-        named.extend({ valueFrom: z.object({ secretKeyRef: named.extend({ key: z.string() }).optional() }) }),
+        named.extend({
+          value: z.string().optional(),
+          valueFrom: z.object({ secretKeyRef: named.extend({ key: z.string() }).optional() }).optional(),
+        }),
       ),
       volumeMounts: z.array(named.extend({ mountPath: z.string() })),
       readinessProbe: z

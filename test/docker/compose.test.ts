@@ -19,6 +19,10 @@ const Compose = z.object({
     z.object({
       profiles: z.array(z.string()).optional(),
       hostname: z.string(),
+      image: z.literal('mini-dynamo'),
+      pull_policy: z.literal('never'),
+      build: z.string().optional(),
+      environment: z.record(z.string(), z.string()),
       command: z.array(z.string()),
       ports: z.array(z.string()),
       volumes: z.array(z.string()),
@@ -66,7 +70,13 @@ for (const node of [...docker.nodes, joining]) {
     const service = compose.services[id];
     assert.ok(service !== undefined);
     assert.equal(service.hostname, address.host);
-    assert.deepEqual(service.ports, [`127.0.0.1:${address.port}:${address.port}`]);
+    const sentinelPort = 26_379 + address.port - 9_001;
+    assert.deepEqual(
+      service.ports,
+      [address.port, sentinelPort].map((port) => `127.0.0.1:${port}:${port}`),
+    );
+    assert.deepEqual(service.environment, { MINI_DYNAMO_SENTINEL_LISTEN: `0.0.0.0:${sentinelPort}` });
+    assert.equal(service.build, id === 'n1' ? '.' : undefined, 'one service builds the image of all');
     assert.deepEqual(service.volumes, [`${id}:/data`]);
     assert.ok(Object.hasOwn(compose.volumes, id));
     const here = formatAddress({ host: '127.0.0.1', port: address.port });

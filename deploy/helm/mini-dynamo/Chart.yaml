@@ -2,5 +2,5 @@ apiVersion: v2
 name: mini-dynamo
 description: A leaderless, replicated key-value store that speaks HTTP and the Redis protocol.
 type: application
-# The version of the chart. The release workflow packages it with the version of the tag instead.
-version: 0.1.0
+# The version of the chart. A release packages it with the version in package.json instead (scripts/package-chart.mjs).
+version: 0.4.0

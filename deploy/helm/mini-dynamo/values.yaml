@@ -1,5 +1,6 @@
 # docs/operations/kubernetes.md explains how to install, secure and scale the cluster.
 
+# Always give a tag. Without one, any restart may pull another version. A released chart names its own image here.
 image: mini-dynamo
 imagePullSecrets: []
 
@@ -19,6 +20,10 @@ settings:
 # Nodes tell Sentinel and Cluster clients their addresses. If true, these include the namespace
 # (mini-dynamo-0.mini-dynamo.shop.svc), which clients in other namespaces need. Set it at the installation.
 qualifiedAddresses: false
+
+sentinel:
+  # Opens the Sentinel port, 26379, and leads the Sentinel service to it. It needs an image of 0.4.0 or later.
+  enabled: false
 
 tls:
   # A secret with ca.crt, and the certificates and keys of the pods. Empty for no TLS.
@@ -50,6 +55,8 @@ backup:
   enabled: true
   schedule: '0 3 * * *'
   keep: 7
+  # A job that takes longer, for example because it cannot be scheduled, is stopped, since it would block all later backups.
+  deadlineSeconds: 82800
   # A claim of your own for the backups. Otherwise the chart makes one, which outlives the release.
   existingClaim: ''
   # Each backup has the data of all pods.

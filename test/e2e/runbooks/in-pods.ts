@@ -44,6 +44,7 @@ export class InPods {
   readonly stages: Readonly<Record<string, () => Promise<void>>> = {
     install: () => this.#install(),
     'from three pods to five': () => this.#grow(),
+    'two of five pods down': () => this.#loseTwo(),
     'backup and restore': () => this.#backUp(),
     'from five pods to three': () => this.#shrink(),
   };
@@ -75,6 +76,20 @@ export class InPods {
       await this.#rollOut();
       await planAndApply(this.#type, { plan, apply, isDone: () => this.#app.hasOwners(pods) });
     });
+    await this.#app.check(pods);
+  }
+
+  async #loseTwo(): Promise<void> {
+    const { path = '' } = this.#pod.containers[0].readinessProbe?.httpGet ?? {};
+    const lost = ['mini-dynamo-2', 'mini-dynamo-4'];
+    for (const id of lost) this.machines.setLink(id, 'down');
+    for (const id of pods.filter((pod) => !lost.includes(pod))) {
+      await eventually(async () => {
+        assert.equal((await this.#app.ask(id, '/ready')).status, 503);
+        assert.equal((await this.#app.ask(id, path)).status, 200);
+      });
+    }
+    for (const id of lost) this.machines.setLink(id, 'up');
     await this.#app.check(pods);
   }
 
@@ -145,7 +160,7 @@ export class InPods {
     }
     const { scheme = '', path = '' } = pod.containers[0].readinessProbe?.httpGet ?? {};
     for (const id of added) {
-      await eventually(() => this.#type(`curl --fail --insecure --silent ${scheme}://${id}:9001${path}`));
+      await eventually(() => this.#type(`curl --fail --insecure --silent '${scheme}://${id}:9001${path}'`));
     }
   }
 
@@ -163,8 +178,8 @@ export class InPods {
         chownSync(`${folder}/${file}`, 0, fsGroup);
       }
     }
-    const variables = container.env.map(({ name, valueFrom: { secretKeyRef: from } }) =>
-      quoted(`${name}=${from === undefined ? id : this.#secret(from.name, from.key)}`),
+    const variables = container.env.map(({ name, value = id, valueFrom: { secretKeyRef: from } = {} }) =>
+      quoted(`${name}=${from === undefined ? value : this.#secret(from.name, from.key)}`),
     );
     const user = `setpriv --reuid ${runAsUser} --regid ${runAsGroup} --clear-groups`;
     writeFileSync(

@@ -74,9 +74,9 @@ export class Machines {
     }
   }
 
-  /** Takes down the machine's network link, so that it drops all packets. */
-  disconnect(id: string): void {
-    execFileSync('ip', ['link', 'set', id, 'down'], { env: environment });
+  /** Sets the machine's network link. While it is down, it drops all packets. */
+  setLink(id: string, state: 'up' | 'down'): void {
+    execFileSync('ip', ['link', 'set', id, state], { env: environment });
   }
 
   /** The last lines that each machine has logged. */

@@ -10,6 +10,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      activeDeadlineSeconds: {{ default 82800 .Values.backup.deadlineSeconds | int }}
       template:
         metadata:
           labels: { app.kubernetes.io/name: {{ $name }} }
@@ -39,17 +40,35 @@ spec:
               secret: { secretName: {{ quote . }}, items: [{ key: ca.crt, path: ca.crt }] }
             {{- end }}
 {{- if not .Values.backup.existingClaim }}
+{{- /*
+Most storage classes bind a claim only when a pod mounts it, here at the first backup, and `helm --wait` waits for every claim of a release.
+So a hook creates the claim, and the release adopts it once it is bound. It is never a hook if it exists, because Helm would delete it
+first. Without access to the cluster, as in `helm template`, it is an ordinary resource.
+*/}}
+{{- $claims := lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name }}
+{{- if or (not $claim) (ne ($claim.status).phase "Pending") }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ $name }}
+  {{- if and $claims (not $claim) }}
+  labels: { app.kubernetes.io/managed-by: {{ .Release.Service }} }
+  annotations:
+    helm.sh/resource-policy: keep
+    helm.sh/hook: pre-install,pre-upgrade
+    meta.helm.sh/release-name: {{ quote .Release.Name }}
+    meta.helm.sh/release-namespace: {{ quote .Release.Namespace }}
+  {{- else }}
   annotations: { helm.sh/resource-policy: keep }
+  {{- end }}
 spec:
   accessModes: [ReadWriteOnce]
   {{- with .Values.backup.className }}
   storageClassName: {{ quote . }}
   {{- end }}
   resources: { requests: { storage: {{ .Values.backup.size }} } }
+{{- end }}
 {{- end }}
 {{- end }}

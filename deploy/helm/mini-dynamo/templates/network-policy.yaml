@@ -8,7 +8,7 @@ spec:
     matchLabels: {{ include "mini-dynamo.selector" . }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{ port: 9001, protocol: TCP }]
+    - ports: [{ port: 9001, protocol: TCP }{{ if (.Values.sentinel).enabled }}, { port: 26379, protocol: TCP }{{ end }}]
       from:
         - podSelector:
             matchLabels: {{ include "mini-dynamo.selector" . }}

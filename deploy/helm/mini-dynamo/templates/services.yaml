@@ -11,7 +11,7 @@ spec:
   ports: [{ name: node, port: 9001 }]
 {{- range list (list "clients" "HTTP" 9001) (list "redis" "Redis" 6379) (list "sentinel" "Sentinel" 26379) }}
 ---
-# For {{ index . 1 }} clients: any node that is ready. A node speaks all protocols on its one port.
+# For {{ index . 1 }} clients: any node that is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -19,5 +19,5 @@ metadata:
   labels: {{ include "mini-dynamo.selector" $ }}
 spec:
   selector: {{ include "mini-dynamo.selector" $ }}
-  ports: [{ name: {{ first . }}, port: {{ last . }}, targetPort: node }]
+  ports: [{ name: {{ first . }}, port: {{ last . }}, targetPort: {{ if and (eq (first .) "sentinel") ($.Values.sentinel).enabled }}sentinel{{ else }}node{{ end }} }]
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $selector := include "mini-dynamo.selector" . }}
+{{- $hasSentinel := (.Values.sentinel).enabled }}
 {{- $domain := include "mini-dynamo.domain" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -40,6 +41,9 @@ spec:
       containers:
         - name: mini-dynamo
           {{- include "mini-dynamo.container" . | nindent 10 }}
+            {{- if $hasSentinel }}
+            - { name: MINI_DYNAMO_SENTINEL_LISTEN, value: ':26379' }
+            {{- end }}
           # Pods beyond the founders join the cluster.
           command:
             - sh
@@ -54,10 +58,10 @@ spec:
             - serve
             - --id=$(POD_NAME)
             - --config=/etc/mini-dynamo/nodes.json
-            - --listen=0.0.0.0:9001
+            - --listen=:9001
             - --data-dir=/data/node
             - --log-format=json
-          ports: [{ name: node, containerPort: 9001 }]
+          ports: [{ name: node, containerPort: 9001 }{{ if $hasSentinel }}, { name: sentinel, containerPort: 26379 }{{ end }}]
           # `/health` is 503 for a full disk, which no restart fixes.
           livenessProbe:
             tcpSocket: { port: node }
@@ -69,19 +73,21 @@ spec:
             tcpSocket: { port: node }
             periodSeconds: 5
             failureThreshold: 240
+          # Ready while most keys are available. A plain `/ready` needs all keys, so two lost pods of five would empty the Services.
           readinessProbe:
-            httpGet: { path: /ready, port: node{{ if .Values.tls.secretName }}, scheme: HTTPS{{ end }} }
+            httpGet: { path: '/ready?keys=most', port: node{{ if .Values.tls.secretName }}, scheme: HTTPS{{ end }} }
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
             preStop:
               exec:
                 # Waits until the others can do without this node, unless it has exited. It asks its own pod, so the name in
-                # a certificate is not checked.
+                # a certificate is not checked. The first pause lets the Services stop sending new connections.
                 command:
                   - sh
                   - -c
                   - |
+                    sleep 3
                     until node -e '
                       require("{{ if .Values.tls.secretName }}https{{ else }}http{{ end }}")
                         .get({ host: "127.0.0.1", port: 9001, path: "/spare", rejectUnauthorized: false })
