@@ -7,6 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test, type TestContext } from 'node:test';
 
+import { formerPackage } from '../support/releases/former-package.ts';
+import { withoutRelease } from '../support/releases/former-release.ts';
+import { supportedReleases } from '../support/releases/release-list.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { ownNetworkProblem } from './faults/own-network.ts';
 import { boundMs } from './wait-bound.ts';
@@ -22,7 +25,7 @@ after(() => rmSync(folder, { recursive: true }));
 
 // Both mostly wait.
 describe('the manual', { skip, concurrency: true }, () => {
-  test('go live, add, replace and reinstall a machine, restore, rotate certificates, add a user, upgrade', (context) =>
+  test('go live, add, replace and reinstall a machine, restore, rotate certificates, replace the CA, add a user, upgrade', (context) =>
     play(context, 'machines'));
 
   test(
@@ -32,13 +35,24 @@ describe('the manual', { skip, concurrency: true }, () => {
   );
 });
 
-async function play(context: TestContext, where: string): Promise<void> {
+describe('the runbooks for an upgrade and its rollback', { skip, concurrency: true }, () => {
+  for (const release of supportedReleases) {
+    test(`work from the package of ${release.commit}`, { skip: withoutRelease(release) }, async (context) =>
+      play(context, 'upgrade', await formerPackage(release)),
+    );
+  }
+});
+
+async function play(context: TestContext, where: string, ...others: readonly string[]): Promise<void> {
   const problem = ownNetworkProblem();
   if (problem !== undefined) return context.skip(unsupported(problem));
   const build = ['scripts/package.mjs', folder, '--noCheck'];
   packageName ??= execFileSync(process.execPath, build, { cwd: repositoryRoot, encoding: 'utf8' }).trim();
   const main = join(import.meta.dirname, 'runbooks.ts');
-  const { result } = startCommand([where, join(folder, packageName)], { main, boundMs: 8 * boundMs });
+  const { result } = startCommand([where, join(folder, packageName), ...others], {
+    main,
+    boundMs: 8 * boundMs,
+  });
   const { code, stdout, stderr } = await result;
   assert.equal(code, 0, stdout + stderr);
   for (const line of stdout.trim().split('\n')) context.diagnostic(line);

@@ -2,6 +2,7 @@
  * Runs the commands in the operations manual verbatim, in an isolated network namespace. Requires root.
  *
  *   node test/e2e/runbooks.ts machines|pods PACKAGE.tgz
+ *   node test/e2e/runbooks.ts upgrade PACKAGE.tgz EARLIER-PACKAGE.tgz
  */
 
 import { errorMessageOf } from '../../src/core/errors.ts';
@@ -11,11 +12,12 @@ if (!isInsideOwnNetwork()) process.exit(await runInOwnNetwork(process.argv.slice
 
 endWithOutside();
 process.umask(0o022);
-const [where, packageFile = ''] = process.argv.slice(2);
+const [where, present = '', former = ''] = process.argv.slice(2);
 const { machines, stages } =
-  where === 'pods'
-    ? new (await import('./runbooks/in-pods.ts')).InPods(packageFile)
-    : new (await import('./runbooks/on-machines.ts')).OnMachines(packageFile);
+  (where === 'pods' && new (await import('./runbooks/in-pods.ts')).InPods(present)) ||
+  (where === 'upgrade' &&
+    new (await import('./runbooks/from-release.ts')).FromRelease({ present, former })) ||
+  new (await import('./runbooks/on-machines.ts')).OnMachines(present);
 for (const [name, run] of Object.entries(stages)) {
   const startMs = performance.now();
   try {

@@ -27,11 +27,13 @@ export class OnMachines {
   /** The runbooks by name, in execution order. */
   readonly stages: Readonly<Record<string, () => Promise<void>>> = {
     'go live': () => this.#goLive(),
+    'undo an installation on the wrong machine': () => this.#undo(),
     'add a machine': () => this.#add(),
     'replace a dead machine': () => this.#replace(),
     'reinstall a machine': () => this.#reinstall(),
     'restore the whole cluster': () => this.#restore(),
     'rotate certificates': () => this.#rotate(),
+    'replace the CA': () => this.#replaceAuthority(),
     'add a user': () => this.#addUser(),
     upgrade: () => this.#upgrade(),
   };
@@ -50,6 +52,7 @@ export class OnMachines {
     const [user] =
       /^Uid:\s+(\d+)/m.exec(machines.read('store-1', `/proc/${this.#pidOn('store-1')}/status`))?.slice(1) ??
       [];
+    assert.equal(await this.#sentinelRole('10.0.0.1'), 'sentinel');
     assert.ok(Number(user) > 0, 'the node runs as an unprivileged user');
     const [status = '', backups = ''] = blocksOf('operations/production.md', 'Backups and alerts', 2);
     await eventually(async () => {
@@ -63,6 +66,30 @@ export class OnMachines {
     assert.equal(await this.#lastBackupSeconds(), 0);
     await eventually(() => this.#type(backups));
     assert.ok((await this.#lastBackupSeconds()) > Date.now() / 1_000 - 3_600);
+  }
+
+  /** Ends with an empty `store-4` again, which the next runbook installs. Its plan also removes `store-6`. */
+  async #undo(): Promise<void> {
+    const [undo = '', remove = ''] = blocksOf(
+      'operations/runbooks.md',
+      'Undo an installation on the wrong machine',
+      2,
+    );
+    const install = (folder: string): Promise<string> =>
+      this.#type(
+        `scp -r ${folder} ../mini-dynamo.tgz root@store-4:\nssh root@store-4 sh ${folder}/install.sh mini-dynamo.tgz`,
+      );
+    await this.#type('mini-dynamo init . --add store-4=10.0.0.4 store-6=10.0.0.6');
+    await assert.rejects(install('store-6'), /does not have the address 10\.0\.0\.6.*#undo-an-installation/);
+    await assert.rejects(install('store-4'), /belongs to another node.*#undo-an-installation/);
+    // On a slow machine, the wrong node may not have joined yet.
+    await eventually(async () => assert.match(await this.#type('mini-dynamo members'), /^store-6 /m));
+    assert.match(await this.#type(undo), /^store-4 is running/m);
+    await eventually(() => this.#app.write('store-4'));
+    await eventually(() => this.#type(remove));
+    const all = '/etc/mini-dynamo /etc/systemd/system/* /var/lib/mini-dynamo* /root/*';
+    await this.machines.run('store-4', `systemctl stop mini-dynamo; rm -r ${all}`);
+    await this.#type('rm -r store-4');
   }
 
   async #add(): Promise<void> {
@@ -82,7 +109,7 @@ export class OnMachines {
     );
     const staying = this.#members.filter((id) => id !== 'store-3');
     await this.machines.run('store-3', 'systemctl kill --signal KILL mini-dynamo');
-    this.machines.disconnect('store-3');
+    this.machines.setLink('store-3', 'down');
     await this.#app.writingDuring(staying, async () => {
       await this.#type(install);
       await this.#change({ plan, apply }, [...staying, 'store-5']);
@@ -148,6 +175,19 @@ export class OnMachines {
     );
   }
 
+  async #replaceAuthority(): Promise<void> {
+    const [trust = '', distrust = ''] = blocksOf('operations/runbooks.md', 'Replace the CA', 2);
+    const former = this.machines.read(admin, '/root/shop/ca.crt');
+    await assert.rejects(this.#type('rm ca.key; mini-dynamo init . --renew'), /#replace-the-ca/);
+    await this.#app.writingDuring(this.#members, () => this.#type(trust));
+    await this.#rotate();
+    await this.#app.writingDuring(this.#members, () => this.#type(distrust));
+    assert.ok(!this.machines.read('store-1', '/etc/mini-dynamo/ca.crt').includes(former));
+    // A restarted node has to connect to all others again, now with the new CA alone.
+    await this.machines.run('store-1', 'systemctl restart mini-dynamo');
+    await this.#app.check(this.#members);
+  }
+
   async #addUser(): Promise<void> {
     const [add = ''] = blocksOf('operations/runbooks.md', 'Add a user', 1);
     const token = (await this.#type(add)).trim();
@@ -155,7 +195,7 @@ export class OnMachines {
     assert.equal(await eventually(() => this.#type(`NODE_EXTRA_CA_CERTS=ca.crt ${get}`)), 'hello');
   }
 
-  /** Upgrades to the same build with a higher version number. `upgrade.test.ts` covers upgrades from earlier releases. */
+  /** Upgrades to the same build with a higher version number. `from-release.ts` covers upgrades from earlier releases. */
   async #upgrade(): Promise<void> {
     const [backup = '', upgrade = ''] = blocksOf('operations/runbooks.md', 'Upgrade', 2);
     const renumber = `sed -i 's/^  "version": ".*"/  "version": "99.0.0"/' package/package.json`;
@@ -197,6 +237,16 @@ export class OnMachines {
       return Number(/^mini_dynamo_last_backup_timestamp_seconds (\S+)$/m.exec(text)?.[1]);
     });
     return Math.max(...(await Promise.all(times)));
+  }
+
+  async #sentinelRole(host: string): Promise<string | undefined> {
+    const socket = connect({ host, port: 26_379, ca: this.machines.read(admin, '/root/shop/ca.crt') });
+    try {
+      socket.write('ROLE\r\n');
+      return String(await once(socket, 'data')).split('\r\n')[2];
+    } finally {
+      socket.destroy();
+    }
   }
 
   async #servedSerial(id: string): Promise<string | undefined> {
