@@ -56,7 +56,7 @@ const servers = {
 /** Maps each program that Debian lacks to its conda-forge package. These programs need no conda libraries. */
 const condaPrograms = {
   ...(!isForBench && { helm: 'kubernetes-helm', actionlint: 'actionlint' }),
-  ...(isForNightly && { 'kube-apiserver': 'kubernetes-server', kubectl: 'kubernetes-client' }),
+  ...(isForNightly && { 'kube-apiserver': 'kubernetes-server' }),
 };
 const pinnedRedis = 'redis-server=7.4.7';
 

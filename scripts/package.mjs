@@ -31,7 +31,7 @@ try {
   for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
     if (name.endsWith('.md')) mendLinks(name);
   }
-  const { scripts: _, devDependencies: __, workspaces: ___, ...rest } = manifest;
+  const { scripts: _, devDependencies: __, workspaces: ___, allowScripts: ____, ...rest } = manifest;
   writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ ...rest, ...home() }, undefined, 2));
   const words = ['pack', '--silent', '--pack-destination', path.resolve(place), folder];
   console.log(execFileSync(...npmCommand(words), { cwd: root, encoding: 'utf8' }).trim());

@@ -49,10 +49,43 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The former releases come from the history.
+          fetch-depth: 0
       - uses: ./.github/actions/prepare
       - name: The chart at a real API server
         run: |
           sudo env "PATH=$PATH" node scripts/fault-tools.mjs --nightly
           npx node test/deploy/api-server-check.ts
       - name: The runbooks, which only root can run with a service user
-        run: sudo env "PATH=$PWD/node_modules/.bin:$PATH" CI=true node --test test/e2e/runbooks.test.ts
+        run: |
+          sudo git config --global --add safe.directory "$PWD"
+          sudo env "PATH=$PWD/node_modules/.bin:$PATH" CI=true node --test test/e2e/runbooks.test.ts
+
+  memory:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 100
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
+          cache: npm
+      - run: make install
+      - run: npx node test/e2e/soak.ts --minutes 45
+      - if: ${{ !cancelled() }}
+        run: npx node benchmark/limits.ts
+
+  # The runner has Go, Java 17 and Maven.
+  clients:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        flags: ['', '--latest']
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare
+      - name: Failover with the pinned or the latest clients
+        run: npx node test/clients/failover-table.ts ${{ matrix.flags }}

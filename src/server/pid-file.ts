@@ -19,7 +19,7 @@ import * as z from 'zod';
 
 import { diskError, errnoOf } from '../platform/disk/disk-error.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
-import { isRunning, ownIdentity, sharesPids } from '../platform/disk/process-identity.ts';
+import { isPidReused, isRunning, ownIdentity, sharesPids } from '../platform/disk/process-identity.ts';
 import { withReserve } from '../storage/node-files/reserve.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 
@@ -114,7 +114,10 @@ async function folderMark(path: string): Promise<string> {
 /** Whether the process is still running, even if it has removed its pid file. Another process that reuses the pid does not match. */
 export async function stillRuns(found: RunningProcess): Promise<boolean> {
   if (!sharesPids(found.realm, ownIdentity().realm) || !isRunning(found)) return false;
-  return await hasStartMark(found.pid, found.startMark);
+  // The mark is empty on Linux, and wherever the system command failed when the file was written.
+  return found.startMark === ''
+    ? !(await isPidReused(found))
+    : await hasStartMark(found.pid, found.startMark);
 }
 
 /** Reads the pid file, which may be stale. Returns undefined if the file is missing or corrupt. */
@@ -153,6 +156,7 @@ async function startMarkOf(pid: number, words: NodeJS.ProcessEnv = plainWords): 
   try {
     const { stdout } = await run(command.program, command.arguments, {
       timeout: startCommandTimeoutMs,
+      windowsHide: true,
       env: { ...process.env, ...words },
     });
     return stdout.trim();

@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 
 import { collectionResultsSchema, collectionsMarkdown } from '../../benchmark/collection-results.ts';
 import { outsideReferences, reportHtml } from '../../benchmark/suite/html/write-report.ts';
@@ -22,7 +23,7 @@ const tables = /(<!-- summary: .* -->\n\n)([^]*?)(\n<!-- end of summary -->)/;
 const collectionsTable = /\| command \| per second, [^]*?\n(?=\n)/;
 const reportBytesMax = 1024 * 1024;
 
-const results = readResults(new URL('results.json', folder).pathname);
+const results = readResults(fileURLToPath(new URL('results.json', folder)));
 assert.ok(results !== undefined);
 const isUpdate = process.argv.includes('--update');
 

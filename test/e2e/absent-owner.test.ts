@@ -10,6 +10,7 @@ import { readdir, readFile, readlink } from 'node:fs/promises';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -29,45 +30,49 @@ before(async () => {
 afterEach(resume);
 after(() => cluster.remove());
 
-test('a paused node costs its peers one socket each, and no acknowledged write', async (context) => {
-  const n3 = await runningProcess(cluster.dataDirectory('n3'));
-  assert.ok(n3 !== undefined);
-  paused = n3.pid;
-  process.kill(paused, 'SIGSTOP');
+test(
+  'a paused node costs its peers one socket each, and no acknowledged write',
+  { skip: withoutPosix },
+  async (context) => {
+    const n3 = await runningProcess(cluster.dataDirectory('n3'));
+    assert.ok(n3 !== undefined);
+    paused = n3.pid;
+    process.kill(paused, 'SIGSTOP');
 
-  const acknowledged = new Set<string>();
-  let sockets: readonly number[] = [];
-  const deadline = performance.now() + pauseMs;
-  let round = 0;
-  while (performance.now() < deadline) {
-    round += 1;
-    await eachInParallel(numbered(`paused-${round}`, 50), concurrency, async (key) => {
-      const reply = await cluster.client(round % 2 === 0 ? 'n1' : 'n2').put(key, key);
-      assert.ok(hasStatus(reply, 204), `${key}: ${statusText(reply)}`);
-      acknowledged.add(key);
+    const acknowledged = new Set<string>();
+    let sockets: readonly number[] = [];
+    const deadline = performance.now() + pauseMs;
+    let round = 0;
+    while (performance.now() < deadline) {
+      round += 1;
+      await eachInParallel(numbered(`paused-${round}`, 50), concurrency, async (key) => {
+        const reply = await cluster.client(round % 2 === 0 ? 'n1' : 'n2').put(key, key);
+        assert.ok(hasStatus(reply, 204), `${key}: ${statusText(reply)}`);
+        acknowledged.add(key);
+      });
+      if (process.platform === 'linux')
+        sockets = await Promise.all(['n1', 'n2'].map((id) => socketsTo(id, 'n3')));
+      for (const count of sockets) assert.ok(count <= 1, `a peer has ${count} sockets to the paused node`);
+      await sleep(100);
+    }
+    context.diagnostic(
+      `${acknowledged.size} writes acknowledged, sockets to the paused node: ${sockets.join(', ')}`,
+    );
+
+    // The power fails while n3 is still paused, so no acknowledgement may have relied on n3.
+    await cluster.kill('n1', 'n2', 'n3');
+    paused = 0;
+    await cluster.start();
+    await cluster.connected();
+    await eachInParallel([...acknowledged], concurrency, async (key) => {
+      const reply = await cluster.client('n1').get(key);
+      assert.ok(hasStatus(reply, 200), `${key}: ${statusText(reply)}`);
+      assert.equal(reply.body.toString(), key);
     });
-    if (process.platform === 'linux')
-      sockets = await Promise.all(['n1', 'n2'].map((id) => socketsTo(id, 'n3')));
-    for (const count of sockets) assert.ok(count <= 1, `a peer has ${count} sockets to the paused node`);
-    await sleep(100);
-  }
-  context.diagnostic(
-    `${acknowledged.size} writes acknowledged, sockets to the paused node: ${sockets.join(', ')}`,
-  );
+  },
+);
 
-  // The power fails while n3 is still paused, so no acknowledgement may have relied on n3.
-  await cluster.kill('n1', 'n2', 'n3');
-  paused = 0;
-  await cluster.start();
-  await cluster.connected();
-  await eachInParallel([...acknowledged], concurrency, async (key) => {
-    const reply = await cluster.client('n1').get(key);
-    assert.ok(hasStatus(reply, 200), `${key}: ${statusText(reply)}`);
-    assert.equal(reply.body.toString(), key);
-  });
-});
-
-test('a paused node catches up automatically when it resumes', async () => {
+test('a paused node catches up automatically when it resumes', { skip: withoutPosix }, async () => {
   const n2 = await runningProcess(cluster.dataDirectory('n2'));
   assert.ok(n2 !== undefined);
   paused = n2.pid;

@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 
+import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
 import { replyFields } from '../../src/program/api-client/reply-fields.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -26,34 +27,38 @@ before(async () => {
 });
 after(() => cluster.remove());
 
-test('SIGTERM answers the writes that are in flight, then the process exits with exit code 0', async () => {
-  const n1 = await serveNode(cluster, 'n1');
-  await cluster.connected();
-  // A new node writes an empty checkpoint once its peers have said that nothing is missing.
-  snapshotBytesBefore = await snapshotBytesOf('n1');
-  const keys = numbered('under-way', inFlight);
-  const writes = await Promise.all(keys.map((key) => halfSentPut(key)));
-  n1.child.kill('SIGTERM');
-  const refusing = await waitUntil(
-    async () => (await cluster.client('n1').get('any')).kind === 'unreachable',
-    { boundMs },
-  );
-  assert.ok(refusing, 'the node still takes connections after SIGTERM');
-  const answers = await Promise.all(writes.map((write) => write.finish()));
-  for (const answer of answers) assert.match(answer, /^HTTP\/1\.1 204 /);
-  const { code, stderr } = await n1.ended;
-  assert.equal(code, 0, stderr);
-  assert.match(stderr, /node\.stopping {2}SIGTERM/);
-  assert.match(stderr, /node\.stopped {2}stopped cleanly/);
+test(
+  'SIGTERM answers the writes that are in flight, then the process exits with exit code 0',
+  { skip: withoutPosix },
+  async () => {
+    const n1 = await serveNode(cluster, 'n1');
+    await cluster.connected();
+    // A new node writes an empty checkpoint once its peers have said that nothing is missing.
+    snapshotBytesBefore = await snapshotBytesOf('n1');
+    const keys = numbered('under-way', inFlight);
+    const writes = await Promise.all(keys.map((key) => halfSentPut(key)));
+    n1.child.kill('SIGTERM');
+    const refusing = await waitUntil(
+      async () => (await cluster.client('n1').get('any')).kind === 'unreachable',
+      { boundMs },
+    );
+    assert.ok(refusing, 'the node still takes connections after SIGTERM');
+    const answers = await Promise.all(writes.map((write) => write.finish()));
+    for (const answer of answers) assert.match(answer, /^HTTP\/1\.1 204 /);
+    const { code, stderr } = await n1.ended;
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /node\.stopping {2}SIGTERM/);
+    assert.match(stderr, /node\.stopped {2}stopped cleanly/);
 
-  for (const key of keys) {
-    const reply = await cluster.client('n2').get(key);
-    assert.ok(hasStatus(reply, 200), `${key}: ${statusText(reply)}`);
-    assert.equal(reply.body.toString(), key);
-  }
-});
+    for (const key of keys) {
+      const reply = await cluster.client('n2').get(key);
+      assert.ok(hasStatus(reply, 200), `${key}: ${statusText(reply)}`);
+      assert.equal(reply.body.toString(), key);
+    }
+  },
+);
 
-test('a clean stop leaves a checkpoint, and the next start takes it', async () => {
+test('a clean stop leaves a checkpoint, and the next start takes it', { skip: withoutPosix }, async () => {
   const n1 = await serveNode(cluster, 'n1');
   const snapshotBytes = await snapshotBytesOf('n1');
   assert.ok(snapshotBytes > snapshotBytesBefore, 'the stop before this start wrote no checkpoint');
@@ -65,19 +70,23 @@ test('a clean stop leaves a checkpoint, and the next start takes it', async () =
   assert.doesNotMatch(stderr, /checkpoint\.rejected/);
 });
 
-test('a client that never finishes its request holds the stop up for a bounded time only', async () => {
-  const n1 = await serveNode(cluster, 'n1');
-  const write = await halfSentPut('never-finished');
-  n1.child.kill('SIGTERM');
-  const started = performance.now();
-  const { code, stderr } = await n1.ended;
-  heldUpMs = performance.now() - started;
-  assert.equal(code, 0, stderr);
-  assert.ok(heldUpMs < boundMs);
-  write.abandon();
-});
+test(
+  'a client that never finishes its request holds the stop up for a bounded time only',
+  { skip: withoutPosix },
+  async () => {
+    const n1 = await serveNode(cluster, 'n1');
+    const write = await halfSentPut('never-finished');
+    n1.child.kill('SIGTERM');
+    const started = performance.now();
+    const { code, stderr } = await n1.ended;
+    heldUpMs = performance.now() - started;
+    assert.equal(code, 0, stderr);
+    assert.ok(heldUpMs < boundMs);
+    write.abandon();
+  },
+);
 
-test('a second signal stops the process at once', async () => {
+test('a second signal stops the process at once', { skip: withoutPosix }, async () => {
   const n1 = await serveNode(cluster, 'n1');
   const write = await halfSentPut('never-finished');
   n1.child.kill('SIGTERM');

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
@@ -152,18 +153,22 @@ test('smoke finds the running cluster in order', async () => {
   assert.doesNotMatch(output, /✘/);
 });
 
-test('during a rolling restart under load, every request succeeds on some node', async () => {
-  const pidsBefore = await Promise.all(cluster.ids.map(pidOf));
-  let isOver = false;
-  const writing = Array.from({ length: 4 }, (_, client) => writeUntil(() => isOver, client));
-  const output = await succeeds('restart', '--rolling').finally(() => (isOver = true));
-  assert.match(output, /^n1 restarted, pid \d+\nn2 restarted, pid \d+\nn3 restarted, pid \d+\n$/);
-  const written = (await Promise.all(writing)).reduce((sum, count) => sum + count, 0);
-  // However slow the machine is, the clients were busy.
-  assert.ok(written > 20, `${written} writes`);
-  const pids = await Promise.all(cluster.ids.map(pidOf));
-  assert.ok(pids.every((pid, index) => pid !== undefined && pid !== pidsBefore[index]));
-});
+test(
+  'during a rolling restart under load, every request succeeds on some node',
+  { skip: withoutPosix },
+  async () => {
+    const pidsBefore = await Promise.all(cluster.ids.map(pidOf));
+    let isOver = false;
+    const writing = Array.from({ length: 4 }, (_, client) => writeUntil(() => isOver, client));
+    const output = await succeeds('restart', '--rolling').finally(() => (isOver = true));
+    assert.match(output, /^n1 restarted, pid \d+\nn2 restarted, pid \d+\nn3 restarted, pid \d+\n$/);
+    const written = (await Promise.all(writing)).reduce((sum, count) => sum + count, 0);
+    // However slow the machine is, the clients were busy.
+    assert.ok(written > 20, `${written} writes`);
+    const pids = await Promise.all(cluster.ids.map(pidOf));
+    assert.ok(pids.every((pid, index) => pid !== undefined && pid !== pidsBefore[index]));
+  },
+);
 
 test('a rolling restart that cannot continue gives up with the reason, and stops no node', async () => {
   await succeeds('kill', 'n3');

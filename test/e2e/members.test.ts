@@ -12,6 +12,7 @@ import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import { withoutPosix } from '../support/skips.ts';
 import { hasStatus, KeyClient, statusText } from '../../src/program/api-client/key-client.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
@@ -152,76 +153,89 @@ async function hasBegun({ child }: RunningCommand): Promise<void> {
   assert.ok(await waitUntil(isChanging, { boundMs, everyMs: 10 }));
 }
 
-test('a node joins, one leaves, and a dead one is replaced, while clients go on', async () => {
-  const everywhere = async (keys: readonly string[], act: (node: KeyClient, key: string) => Promise<void>) =>
-    await eachInParallel([...keys.entries()], 16, ([index, key]) =>
-      act(clientOf(cluster.ids[index % cluster.ids.length] ?? ''), key),
+test(
+  'a node joins, one leaves, and a dead one is replaced, while clients go on',
+  { skip: withoutPosix },
+  async () => {
+    const everywhere = async (
+      keys: readonly string[],
+      act: (node: KeyClient, key: string) => Promise<void>,
+    ) =>
+      await eachInParallel([...keys.entries()], 16, ([index, key]) =>
+        act(clientOf(cluster.ids[index % cluster.ids.length] ?? ''), key),
+      );
+    await everywhere([...kept, ...deleted], async (node, key) => {
+      assert.ok(hasStatus(await node.put(key, key), 204));
+    });
+    await everywhere(deleted, async (node, key) => {
+      assert.ok(hasStatus(await node.delete(key), 204));
+    });
+    let isOver = false;
+    const writers = numbered('writer', 3).map((name) => new Writer(name));
+    const writing = Promise.all(writers.map((writer) => writer.run(() => isOver)));
+    writing.catch(() => undefined);
+
+    assert.match(
+      await succeeds('start', 'n4', '--join'),
+      /^n4 .* started, pid \d+\. It owns nothing yet\. To plan a rebalance: .* plan/,
     );
-  await everywhere([...kept, ...deleted], async (node, key) => {
-    assert.ok(hasStatus(await node.put(key, key), 204));
-  });
-  await everywhere(deleted, async (node, key) => {
-    assert.ok(hasStatus(await node.delete(key), 204));
-  });
-  let isOver = false;
-  const writers = numbered('writer', 3).map((name) => new Writer(name));
-  const writing = Promise.all(writers.map((writer) => writer.run(() => isOver)));
-  writing.catch(() => undefined);
+    await cluster.lookAgain();
+    const joining = await succeeds('plan');
+    assert.match(
+      joining,
+      /^n4 joins: 192 of 768 copies move, about [\d.]+ KiB\. Nothing has changed yet\.$/m,
+    );
+    const applying = startCommand(['apply', versionIn(joining), ...location()]);
+    await hasBegun(applying);
+    await cluster.kill('n2');
+    await cluster.start('n2');
+    assert.match(outputOf(['apply'], await applying.result), /^Done after \d+ s\.$/m);
 
-  assert.match(
-    await succeeds('start', 'n4', '--join'),
-    /^n4 .* started, pid \d+\. It owns nothing yet\. To plan a rebalance: .* plan/,
-  );
-  await cluster.lookAgain();
-  const joining = await succeeds('plan');
-  assert.match(joining, /^n4 joins: 192 of 768 copies move, about [\d.]+ KiB\. Nothing has changed yet\.$/m);
-  const applying = startCommand(['apply', versionIn(joining), ...location()]);
-  await hasBegun(applying);
-  await cluster.kill('n2');
-  await cluster.start('n2');
-  assert.match(outputOf(['apply'], await applying.result), /^Done after \d+ s\.$/m);
+    const leaving = await succeeds('leave', 'n1');
+    await assertNamed('n3');
+    await assertOnOwners(kept);
+    assert.match(
+      await succeeds('apply', versionIn(leaving)),
+      /^n1 has left: its process exits automatically/m,
+    );
+    await cluster.lookAgain();
+    assert.deepEqual(cluster.ids, ['n2', 'n3', 'n4']);
+    await assertNamed('n3');
 
-  const leaving = await succeeds('leave', 'n1');
-  await assertNamed('n3');
-  await assertOnOwners(kept);
-  assert.match(await succeeds('apply', versionIn(leaving)), /^n1 has left: its process exits automatically/m);
-  await cluster.lookAgain();
-  assert.deepEqual(cluster.ids, ['n2', 'n3', 'n4']);
-  await assertNamed('n3');
+    await cluster.kill('n3');
+    await succeeds('start', 'n5', '--join');
+    await cluster.lookAgain();
+    const replacing = await succeeds('replace', 'n3', 'n5');
+    assert.match(replacing, /^n5 replaces n3: 256 of 768 copies move/);
+    // Ctrl+C ends the command, and not the change.
+    const interrupted = startCommand(['apply', versionIn(replacing), ...location()]);
+    await hasBegun(interrupted);
+    interrupted.child.kill('SIGINT');
+    const { code, stderr } = await interrupted.result;
+    assert.equal(code, 1);
+    assert.match(stderr, /^If the change has started, it continues in the background.*: .* members /m);
+    assert.ok(await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, { boundMs }));
+    await cluster.lookAgain();
+    assert.deepEqual(cluster.ids, ['n2', 'n4', 'n5']);
 
-  await cluster.kill('n3');
-  await succeeds('start', 'n5', '--join');
-  await cluster.lookAgain();
-  const replacing = await succeeds('replace', 'n3', 'n5');
-  assert.match(replacing, /^n5 replaces n3: 256 of 768 copies move/);
-  // Ctrl+C ends the command, and not the change.
-  const interrupted = startCommand(['apply', versionIn(replacing), ...location()]);
-  await hasBegun(interrupted);
-  interrupted.child.kill('SIGINT');
-  const { code, stderr } = await interrupted.result;
-  assert.equal(code, 1);
-  assert.match(stderr, /^If the change has started, it continues in the background.*: .* members /m);
-  assert.ok(await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, { boundMs }));
-  await cluster.lookAgain();
-  assert.deepEqual(cluster.ids, ['n2', 'n4', 'n5']);
+    isOver = true;
+    await writing;
+    assert.ok(writers.every(({ acknowledged }) => acknowledged > 30));
+    await everywhere(kept, async (node, key) => {
+      const reply = await node.get(key);
+      assert.ok(hasStatus(reply, 200) && reply.body.toString() === key, `${key}: ${statusText(reply)}`);
+    });
+    await everywhere(deleted, async (node, key) => {
+      assert.equal(statusText(await node.get(key)).slice(0, 3), '404', key);
+    });
+    for (const writer of writers) {
+      await eachInParallel([...writer.allowed.keys()], 16, (key) => writer.check(key, 0));
+    }
+    await assertOnOwners();
+  },
+);
 
-  isOver = true;
-  await writing;
-  assert.ok(writers.every(({ acknowledged }) => acknowledged > 30));
-  await everywhere(kept, async (node, key) => {
-    const reply = await node.get(key);
-    assert.ok(hasStatus(reply, 200) && reply.body.toString() === key, `${key}: ${statusText(reply)}`);
-  });
-  await everywhere(deleted, async (node, key) => {
-    assert.equal(statusText(await node.get(key)).slice(0, 3), '404', key);
-  });
-  for (const writer of writers) {
-    await eachInParallel([...writer.allowed.keys()], 16, (key) => writer.check(key, 0));
-  }
-  await assertOnOwners();
-});
-
-test('up brings back those that joined, and nobody who has left', async () => {
+test('up brings back those that joined, and nobody who has left', { skip: withoutPosix }, async () => {
   assert.equal(await succeeds('down'), 'n2 stopped\nn4 stopped\nn5 stopped\n');
   const output = await succeeds('up');
   assert.deepEqual(output.match(/^n\d/gm), ['n2', 'n4', 'n5']);

@@ -62,7 +62,8 @@ async function serveUntilNoticed(incarnation: number): Promise<string> {
   child.kill('SIGTERM');
   const { code, stderr } = await ended;
   assert.ok(noticed, stderr);
-  assert.equal(code, 0, stderr);
+  // Windows has no SIGTERM, and kills the process instead.
+  if (process.platform !== 'win32') assert.equal(code, 0, stderr);
   return stderr;
 }
 

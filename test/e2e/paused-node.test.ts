@@ -12,6 +12,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 
+import { withoutPosix } from '../support/skips.ts';
 import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
@@ -54,47 +55,51 @@ before(async () => {
 after(() => cluster.remove());
 
 for (const isEncrypted of [false, true]) {
-  test(`${isEncrypted ? 'by TLS ' : ''}a node that was paused writes nothing for clients that have disconnected`, async (context) => {
-    const n1 = cluster.node('n1');
-    const ca = await readFile(fixture('ca.crt'));
-    const open = async (): Promise<Socket> => {
-      const { port } = n1.address;
-      const socket = isEncrypted ? connectTls({ host, port, ca }) : connectPlain({ host, port });
-      socket.on('error', () => undefined);
-      await once(socket, isEncrypted ? 'secureConnect' : 'connect');
-      return socket;
-    };
-    const kinds = Object.keys(requests);
-    const other = cluster.client('n2');
-    for (const kind of kinds) assert.equal((await other.put(`${kind}-0`, 'first')).kind, 'answered');
-    // Some connections are known to the node, and others wait to be accepted. The TLS handshake has to finish first.
-    const early = new Map<string, Socket>();
-    for (const kind of kinds) early.set(`${kind}-0`, await open());
-    const processes = [...(await processesOf(cluster.local, n1))];
-    const goOn = (): void => {
-      for (const { pid } of processes.splice(0)) process.kill(pid, 'SIGCONT');
-    };
-    context.after(goOn);
-    for (const { pid } of processes) process.kill(pid, 'SIGSTOP');
-    const left = isEncrypted ? [] : kinds.map((kind) => `${kind}-1`);
-    for (const key of left) early.set(key, await open());
-    for (const [key, socket] of early) socket.write(requests[key.split('-')[0] ?? '']?.(key) ?? '');
-    await sleep(100);
-    for (const socket of early.values()) socket.destroy();
-    await sleep(pauseMs);
-    for (const key of early.keys()) {
-      const isWritten = async (): Promise<boolean> => {
-        const reply = await other.put(key, 'new');
-        return reply.kind === 'answered' && reply.status === 204;
+  test(
+    `${isEncrypted ? 'by TLS ' : ''}a node that was paused writes nothing for clients that have disconnected`,
+    { skip: withoutPosix },
+    async (context) => {
+      const n1 = cluster.node('n1');
+      const ca = await readFile(fixture('ca.crt'));
+      const open = async (): Promise<Socket> => {
+        const { port } = n1.address;
+        const socket = isEncrypted ? connectTls({ host, port, ca }) : connectPlain({ host, port });
+        socket.on('error', () => undefined);
+        await once(socket, isEncrypted ? 'secureConnect' : 'connect');
+        return socket;
       };
-      assert.ok(await waitUntil(isWritten, { boundMs }), key);
-    }
-    goOn();
-    await cluster.connected();
-    await sleep(1_000);
-    for (const key of early.keys()) {
-      const reply = await other.get(key);
-      assert.equal(reply.kind === 'answered' && reply.body.toString(), 'new', key);
-    }
-  });
+      const kinds = Object.keys(requests);
+      const other = cluster.client('n2');
+      for (const kind of kinds) assert.equal((await other.put(`${kind}-0`, 'first')).kind, 'answered');
+      // Some connections are known to the node, and others wait to be accepted. The TLS handshake has to finish first.
+      const early = new Map<string, Socket>();
+      for (const kind of kinds) early.set(`${kind}-0`, await open());
+      const processes = [...(await processesOf(cluster.local, n1))];
+      const goOn = (): void => {
+        for (const { pid } of processes.splice(0)) process.kill(pid, 'SIGCONT');
+      };
+      context.after(goOn);
+      for (const { pid } of processes) process.kill(pid, 'SIGSTOP');
+      const left = isEncrypted ? [] : kinds.map((kind) => `${kind}-1`);
+      for (const key of left) early.set(key, await open());
+      for (const [key, socket] of early) socket.write(requests[key.split('-')[0] ?? '']?.(key) ?? '');
+      await sleep(100);
+      for (const socket of early.values()) socket.destroy();
+      await sleep(pauseMs);
+      for (const key of early.keys()) {
+        const isWritten = async (): Promise<boolean> => {
+          const reply = await other.put(key, 'new');
+          return reply.kind === 'answered' && reply.status === 204;
+        };
+        assert.ok(await waitUntil(isWritten, { boundMs }), key);
+      }
+      goOn();
+      await cluster.connected();
+      await sleep(1_000);
+      for (const key of early.keys()) {
+        const reply = await other.get(key);
+        assert.equal(reply.kind === 'answered' && reply.body.toString(), 'new', key);
+      }
+    },
+  );
 }

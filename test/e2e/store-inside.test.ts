@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
+import { withoutPosix } from '../support/skips.ts';
 import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
@@ -72,52 +73,56 @@ async function temporaryFolder(context: TestContext): Promise<string> {
   return folder;
 }
 
-test('three instances of an application are a store that survives a crash and a rolling deployment', async (t) => {
-  const folder = await temporaryFolder(t);
-  const ports = await freePorts(6);
-  const stores = ports.slice(3).map((port) => `localhost:${port}`);
-  const instances = ports
-    .slice(0, 3)
-    .map(
-      (own, index) =>
-        new Instance({ own, store: ports[index + 3] ?? 0 }, stores.join(), join(folder, String(index))),
-    );
-  t.after(() => Promise.all(instances.map((instance) => instance.end('SIGKILL'))));
-  for (const instance of instances) instance.start();
-  await Promise.all(instances.map((instance) => instance.untilReady()));
+test(
+  'three instances of an application are a store that survives a crash and a rolling deployment',
+  { skip: withoutPosix },
+  async (t) => {
+    const folder = await temporaryFolder(t);
+    const ports = await freePorts(6);
+    const stores = ports.slice(3).map((port) => `localhost:${port}`);
+    const instances = ports
+      .slice(0, 3)
+      .map(
+        (own, index) =>
+          new Instance({ own, store: ports[index + 3] ?? 0 }, stores.join(), join(folder, String(index))),
+      );
+    t.after(() => Promise.all(instances.map((instance) => instance.end('SIGKILL'))));
+    for (const instance of instances) instance.start();
+    await Promise.all(instances.map((instance) => instance.untilReady()));
 
-  const acknowledged: string[] = [];
-  let written = 0;
-  /** Increments a key once through each of these instances, retrying until it is acknowledged. */
-  async function write(at: readonly Instance[]): Promise<void> {
-    const before = acknowledged.length;
-    const writeOnce = async (): Promise<boolean> => {
-      for (const instance of at) {
-        const key = `key-${written++}`;
-        if ((await instance.ask('POST', key)) === '1') acknowledged.push(key);
-      }
-      return acknowledged.length > before;
-    };
-    assert.ok(await waitUntil(writeOnce, { boundMs }), 'no instance takes a write');
-  }
-
-  await write(instances);
-  for (const [index, instance] of instances.entries()) {
-    const others = instances.filter((other) => other !== instance);
-    // The first instance crashes in addition to being redeployed.
-    for (const signal of index === 0 ? (['SIGKILL', 'SIGTERM'] as const) : (['SIGTERM'] as const)) {
-      assert.equal(await instance.end(signal), signal === 'SIGTERM' ? 0 : null);
-      await write(others);
-      instance.start();
-      await instance.untilReady();
-      await write(instances);
+    const acknowledged: string[] = [];
+    let written = 0;
+    /** Increments a key once through each of these instances, retrying until it is acknowledged. */
+    async function write(at: readonly Instance[]): Promise<void> {
+      const before = acknowledged.length;
+      const writeOnce = async (): Promise<boolean> => {
+        for (const instance of at) {
+          const key = `key-${written++}`;
+          if ((await instance.ask('POST', key)) === '1') acknowledged.push(key);
+        }
+        return acknowledged.length > before;
+      };
+      assert.ok(await waitUntil(writeOnce, { boundMs }), 'no instance takes a write');
     }
-  }
 
-  for (const instance of instances) {
-    for (const key of acknowledged) assert.equal(await instance.ask('GET', key), '1', key);
-  }
-});
+    await write(instances);
+    for (const [index, instance] of instances.entries()) {
+      const others = instances.filter((other) => other !== instance);
+      // The first instance crashes in addition to being redeployed.
+      for (const signal of index === 0 ? (['SIGKILL', 'SIGTERM'] as const) : (['SIGTERM'] as const)) {
+        assert.equal(await instance.end(signal), signal === 'SIGTERM' ? 0 : null);
+        await write(others);
+        instance.start();
+        await instance.untilReady();
+        await write(instances);
+      }
+    }
+
+    for (const instance of instances) {
+      for (const key of acknowledged) assert.equal(await instance.ask('GET', key), '1', key);
+    }
+  },
+);
 
 test("a node that can't start rejects with its own reason", async (t) => {
   const folder = await temporaryFolder(t);

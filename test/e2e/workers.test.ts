@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
+import { withoutPosix } from '../support/skips.ts';
 import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, KeyClient, statusText } from '../../src/program/api-client/key-client.ts';
 import { runningProcess, stillRuns, type RunningProcess } from '../../src/server/pid-file.ts';
@@ -95,87 +96,103 @@ async function readAll(): Promise<void> {
   }
 }
 
-test('two workers share a port, and a worker that is killed comes back while writes continue', async () => {
-  const { child, result } = serve('2');
-  await bothServe();
-  for (const key of keys) assert.ok(hasStatus(await client().put(key, key), 204), key);
-  await readAll();
-  const held = await Promise.all(keys.map(async (key) => holdersOf(key)));
-  assert.ok(
-    held.every((holders) => holders.length === 1),
-    'each key is on one worker',
-  );
-  assert.equal(new Set(held.flat()).size, 2, 'both workers hold some of the keys');
+test(
+  'two workers share a port, and a worker that is killed comes back while writes continue',
+  { skip: withoutPosix },
+  async () => {
+    const { child, result } = serve('2');
+    await bothServe();
+    for (const key of keys) assert.ok(hasStatus(await client().put(key, key), 204), key);
+    await readAll();
+    const held = await Promise.all(keys.map(async (key) => holdersOf(key)));
+    assert.ok(
+      held.every((holders) => holders.length === 1),
+      'each key is on one worker',
+    );
+    assert.equal(new Set(held.flat()).size, 2, 'both workers hold some of the keys');
 
-  const victim = await workerProcess(2);
-  process.kill(victim.pid, 'SIGKILL');
-  assert.ok(await waitUntil(async () => !(await stillRuns(victim)), { boundMs }));
-  let written = 0;
-  const again = numbered('after-the-crash', 20);
-  for (const key of again) if (hasStatus(await client().put(key, key), 204)) written++;
-  assert.equal(written, again.length, 'every write is taken, by the worker that is left or as a hint');
-  await bothServe();
-  assert.notEqual((await workerProcess(2)).pid, victim.pid);
-  await readAll();
-  for (const key of again) {
-    const found = await waitUntil(async () => hasStatus(await client().get(key), 200), { boundMs });
-    assert.ok(found, `${key} was not handed over`);
-  }
+    const victim = await workerProcess(2);
+    process.kill(victim.pid, 'SIGKILL');
+    assert.ok(await waitUntil(async () => !(await stillRuns(victim)), { boundMs }));
+    let written = 0;
+    const again = numbered('after-the-crash', 20);
+    for (const key of again) if (hasStatus(await client().put(key, key), 204)) written++;
+    assert.equal(written, again.length, 'every write is taken, by the worker that is left or as a hint');
+    await bothServe();
+    assert.notEqual((await workerProcess(2)).pid, victim.pid);
+    await readAll();
+    for (const key of again) {
+      const found = await waitUntil(async () => hasStatus(await client().get(key), 200), { boundMs });
+      assert.ok(found, `${key} was not handed over`);
+    }
 
-  const workers = [await workerProcess(1), await workerProcess(2)];
-  child.kill('SIGTERM');
-  const { code, stderr } = await result;
-  assert.equal(code, 0, stderr);
-  assert.match(stderr, /worker\.ended {2}worker 2 was killed by SIGKILL/);
-  assert.match(stderr, /workers\.stopped {2}all workers stopped cleanly/);
-  for (const worker of workers) assert.equal(await stillRuns(worker), false);
-});
+    const workers = [await workerProcess(1), await workerProcess(2)];
+    child.kill('SIGTERM');
+    const { code, stderr } = await result;
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /worker\.ended {2}worker 2 was killed by SIGKILL/);
+    assert.match(stderr, /workers\.stopped {2}all workers stopped cleanly/);
+    for (const worker of workers) assert.equal(await stillRuns(worker), false);
+  },
+);
 
-test('when the parent process is killed the workers exit, and the next start has all writes', async (t) => {
-  const { child } = serve('2');
-  await bothServe();
-  const workers = [await workerProcess(1), await workerProcess(2)];
-  t.after(async () => {
-    for (const worker of workers) if (await stillRuns(worker)) process.kill(worker.pid, 'SIGKILL');
-  });
-  child.kill('SIGKILL');
-  // Does not wait for its output to close, since its workers share that.
-  await once(child, 'exit');
-  const gone = await waitUntil(async () => !(await Promise.all(workers.map(stillRuns))).includes(true), {
-    boundMs,
-  });
-  assert.ok(gone, 'a worker outlived the process that started it');
+test(
+  'when the parent process is killed the workers exit, and the next start has all writes',
+  { skip: withoutPosix },
+  async (t) => {
+    const { child } = serve('2');
+    await bothServe();
+    const workers = [await workerProcess(1), await workerProcess(2)];
+    t.after(async () => {
+      for (const worker of workers) if (await stillRuns(worker)) process.kill(worker.pid, 'SIGKILL');
+    });
+    child.kill('SIGKILL');
+    // Does not wait for its output to close, since its workers share that.
+    await once(child, 'exit');
+    const gone = await waitUntil(async () => !(await Promise.all(workers.map(stillRuns))).includes(true), {
+      boundMs,
+    });
+    assert.ok(gone, 'a worker outlived the process that started it');
 
-  const next = serve('2');
-  await bothServe();
-  await readAll();
-  next.child.kill('SIGINT');
-  assert.equal((await next.result).code, 0);
-});
+    const next = serve('2');
+    await bothServe();
+    await readAll();
+    next.child.kill('SIGINT');
+    assert.equal((await next.result).code, 0);
+  },
+);
 
-test('another number of workers is refused while each key is on one of them', async () => {
-  const refusals: readonly (readonly [workers: string, message: RegExp])[] = [
-    ['1', /worker-2 holds the records of worker 2, which would be ignored with only one worker/],
-    ['3', /was created with 2 workers, not 3\. With n=1 the worker count cannot grow/],
-  ];
-  for (const [workers, message] of refusals) {
-    const { code, stderr } = await serve(workers).result;
-    assert.equal(code, 2, `${workers}: ${stderr}`);
-    assert.match(stderr, message);
-  }
-});
+test(
+  'another number of workers is refused while each key is on one of them',
+  { skip: withoutPosix },
+  async () => {
+    const refusals: readonly (readonly [workers: string, message: RegExp])[] = [
+      ['1', /worker-2 holds the records of worker 2, which would be ignored with only one worker/],
+      ['3', /was created with 2 workers, not 3\. With n=1 the worker count cannot grow/],
+    ];
+    for (const [workers, message] of refusals) {
+      const { code, stderr } = await serve(workers).result;
+      assert.equal(code, 2, `${workers}: ${stderr}`);
+      assert.match(stderr, message);
+    }
+  },
+);
 
-test('when a worker cannot start none of them runs, and the reason is reported', async () => {
-  const second = workerDirectory(join(folder, 'torn'), 2);
-  await mkdir(second, { recursive: true });
-  await writeFile(join(second, 'node-state.json'), 'torn');
-  const { code, stderr } = await serve('2', 'torn').result;
-  assert.equal(code, 2, stderr);
-  assert.match(stderr, /node-state\.json is corrupt/);
-  assert.match(stderr, /Worker 2 exited with code 2 during startup, so all workers were stopped/);
-});
+test(
+  'when a worker cannot start none of them runs, and the reason is reported',
+  { skip: withoutPosix },
+  async () => {
+    const second = workerDirectory(join(folder, 'torn'), 2);
+    await mkdir(second, { recursive: true });
+    await writeFile(join(second, 'node-state.json'), 'torn');
+    const { code, stderr } = await serve('2', 'torn').result;
+    assert.equal(code, 2, stderr);
+    assert.match(stderr, /node-state\.json is corrupt/);
+    assert.match(stderr, /Worker 2 exited with code 2 during startup, so all workers were stopped/);
+  },
+);
 
-test("no worker creates data when one worker's port is taken", async () => {
+test("no worker creates data when one worker's port is taken", { skip: withoutPosix }, async () => {
   const peerPort = (await firstOfFreePorts(2)) ?? 0;
   const taken = createServer().listen(peerPort + 1, '127.0.0.1');
   await once(taken, 'listening');
@@ -189,7 +206,7 @@ test("no worker creates data when one worker's port is taken", async () => {
   await assert.rejects(readdir(join(folder, 'no-port')), { code: 'ENOENT' });
 });
 
-test('a port that another program uses is not shared', async () => {
+test('a port that another program uses is not shared', { skip: withoutPosix }, async () => {
   const { child, result } = serve('2');
   await bothServe();
   const other = serve('2', 'other');

@@ -25,7 +25,7 @@ export class MutatedTree {
     for (const name of copied) {
       cpSync(path.join(repository, name), path.join(this.root, name), { recursive: true });
     }
-    symlinkSync(path.join(repository, 'node_modules'), path.join(this.root, 'node_modules'), 'dir');
+    symlinkSync(path.join(repository, 'node_modules'), path.join(this.root, 'node_modules'), 'junction');
   }
 
   /** Applies a mutation, and returns a function that reverts it. Throws unless the `find` text occurs exactly once. */

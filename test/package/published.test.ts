@@ -1,6 +1,8 @@
 /** What `npm publish` would send, installed in an empty folder and run there. */
 
 import assert from 'node:assert/strict';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
 import {
   existsSync,
   lstatSync,
@@ -16,6 +18,10 @@ import path from 'node:path';
 import { after, before, test } from 'node:test';
 import * as z from 'zod';
 import manifest from '../../package.json' with { type: 'json' };
+import { requestNode } from '../../src/program/api-client/node-client.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { boundMs } from '../e2e/wait-bound.ts';
 import { nodeOfVersion } from '../support/releases/other-node.ts';
 import { run } from './run-program.ts';
 
@@ -56,7 +62,7 @@ before(async () => {
   node = oldest;
   assert.equal(run(node, ['-p', 'process.versions.node'], folder).trim(), version);
 });
-after(() => rmSync(folder, { recursive: true, force: true }));
+after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 
 test('the package holds the compiled program and what it reads, and no source or test', () => {
   for (const file of [
@@ -181,6 +187,33 @@ test('the lines of the README work after a node was killed too, and tests may be
     run(node, ['readme.cjs'], folder),
     'Visit 1: 2 apples\nVisit 2: 2 apples\n2\ntrue CONDITION_FAILED\n',
   );
+});
+
+test('nodes that speak TLS take a restarted peer back without refusing its certificate', async (context) => {
+  const ports = await freePorts(2);
+  run(node, [command, 'init', 'shop', ...ports.map((port, index) => `n${index}=127.0.0.1:${port}`)], folder);
+  let log = '';
+  const serve = (id: string): ChildProcess => {
+    const words = [command, 'serve', '--id', id, '--config', `shop/${id}/nodes.json`, '--data-dir', id];
+    const child = spawn(node, words, { cwd: folder, stdio: ['ignore', 'ignore', 'pipe'] });
+    child.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
+    context.after(() => child.kill('SIGKILL'));
+    return child;
+  };
+  const isReady = async (): Promise<boolean> => {
+    const address = { host: '127.0.0.1', port: ports[1] ?? 0, tls: { ca: path.join(folder, 'shop/ca.crt') } };
+    const reply = await requestNode(address, { method: 'GET', path: '/ready', timeoutMs: boundMs });
+    return reply.kind === 'answered' && reply.status === 200;
+  };
+  serve('n0');
+  for (let life = 1; life <= 4; life++) {
+    const peer = serve('n1');
+    assert.ok(await waitUntil(isReady, { boundMs }), log);
+    peer.kill('SIGKILL');
+    await once(peer, 'close');
+  }
+  assert.match(log, /peer\.connected/);
+  assert.doesNotMatch(log, /CERTIFICATE_REFUSED/);
 });
 
 test('the installed package prints its help', () => {

@@ -215,7 +215,10 @@ test('a member that is not in a backup starts empty and does not vouch; read-onl
   ];
   await restoreFolders({ folder: backup, manifest, targets, replaces: true, task: new LongTask() });
   for (const { path } of copy.files) {
-    assert.equal((await stat(join(directoryOf('n1'), path))).mode & 0o777, 0o600);
+    assert.equal(
+      (await stat(join(directoryOf('n1'), path))).mode & 0o777,
+      process.platform === 'win32' ? 0o666 : 0o600,
+    );
   }
   const { state } = await ClusterFile.open(new FileDisk({ root: directoryOf('n2') }));
   assert.deepEqual(state, { vouched: new Set() });
