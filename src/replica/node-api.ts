@@ -21,7 +21,7 @@ import type { ScrubStatus } from './repair/scrub-loop.ts';
 import type { MessagesApi } from './pubsub/message-exchange.ts';
 import type { NamingApi } from './naming/node-naming.ts';
 import type { KeyTrace } from './operator/key-trace.ts';
-import type { TreePages } from './pages/tree-pages.ts';
+import type { LoadedPages, TreePages } from './pages/tree-pages.ts';
 import type { RegionsApi } from './regions/regions-api.ts';
 import type { Readiness } from './operator/readiness.ts';
 import type { SpareStatus } from './operator/spare-check.ts';
@@ -50,7 +50,7 @@ export type ReadTogether =
   | {
       readonly kind: 'read';
       readonly held: HeldKeys;
-      readonly pages: Pick<TreePages, 'isLacking' | 'load'> | undefined;
+      readonly pages: LoadedPages | undefined;
       readonly answered: number;
       readonly required: number;
     }

@@ -213,7 +213,7 @@ export class RequestHandler {
         leases.end(request.key, from.id);
         return { kind: 'turn', isWanted: false };
       case 'get':
-        return replying(replica.reads.recordsForPeer(request.keys), (held) => ({
+        return replying(replica.reads.recordsForPeer(request.keys, request), (held) => ({
           kind: 'got',
           ...held,
         }));
@@ -224,7 +224,7 @@ export class RequestHandler {
         }));
       case 'get-mixed':
         return replying(replica.reads.fingerprints(request.tokens), (fingerprints) =>
-          replying(replica.reads.recordsForPeer(request.keys), (held) => ({
+          replying(replica.reads.recordsForPeer(request.keys, request), (held) => ({
             kind: 'got-mixed',
             fingerprints,
             ...held,

@@ -44,8 +44,8 @@ import type { NewPages, PageName } from './page-name.ts';
 export interface PageSource {
   /** The name of the stored tree to which the pages belong. */
   readonly name?: string;
-  /** Returns a page, or undefined if it is not in memory and must be fetched first. */
-  page(name: PageName): Page | undefined;
+  /** Returns a page, or undefined if it is not in memory and must be fetched first. `bytes` is the page's size, if it is known. */
+  page(name: PageName, bytes?: number): Page | undefined;
 }
 
 /** The page source for a tree that has never been stored. */
@@ -63,6 +63,9 @@ export class MissingPages extends Error {
 
 /** Maximum number of missing pages that one read reports. The limit ensures that all reported pages fit in memory for the retry. */
 const missingMax = 1_024;
+
+/** A range of more entries than this is a scan, whose leaves are not kept decoded. */
+const scanEntriesMin = 128;
 
 /** The default page size limits. An edit writes one page per tree level, and together these pages fill about one disk block. */
 export const pageLimits: PageLimits = { pageBytesMax: 1_024, inlineBytesMax: 256, rootBytesMax: 8_192 };
@@ -177,7 +180,7 @@ export class PageTree {
   contentOf({ value }: Entry): Uint8Array | EntryTrees {
     if (value instanceof Uint8Array) return value;
     if (!isLong(value)) return this.#treesIn(value);
-    const page = this.#source.page(value.name);
+    const page = this.#source.page(value.name, value.length);
     if (page === undefined) throw new MissingPages([value.name]);
     if (page.kind === 'value') return page.value;
     if (page.kind === 'trees') return this.#treesIn(page);
@@ -227,7 +230,8 @@ export class PageTree {
 
   #collect(page: TreePage, { start, end }: PositionRange, entries: Entry[], missing: MissingNames): void {
     if (page.kind === 'leaf') {
-      for (const entry of page.entries.slice(Math.max(0, start), Math.max(0, end))) entries.push(entry);
+      const all = page instanceof StoredLeaf && end - start > scanEntriesMin ? page.decode() : page.entries;
+      for (const entry of all.slice(Math.max(0, start), Math.max(0, end))) entries.push(entry);
       return;
     }
     let before = 0;
@@ -523,7 +527,7 @@ function miscounted(): StoreError {
 }
 
 function countOf(page: TreePage): number {
-  if (page.kind === 'leaf') return page.entries.length;
+  if (page.kind === 'leaf') return page instanceof StoredLeaf ? page.count : page.entries.length;
   let entries = 0;
   for (const branch of page.branches) entries += branch.entries;
   return entries;

@@ -106,6 +106,8 @@ export function newPageBelow(branch: Branch): TreePage | undefined {
 export interface PagePart {
   readonly name: PageName;
   readonly pages: number;
+  /** The length of the value, if the page holds one. */
+  readonly length?: number;
 }
 
 /** The pages that `page` refers to. A replica that stores `page` must also store all of them. */
@@ -159,6 +161,12 @@ export function needsPage(entry: Entry, inlineMax: number): boolean {
   if (entry instanceof StoredEntry) return entry.pages === undefined && entry.length > inlineMax;
   const { value } = entry;
   return value instanceof Uint8Array ? value.length > inlineMax : !isLong(value);
+}
+
+/** The length of an entry's value in bytes; 0 if the value consists of nested trees. */
+export function valueLength(entry: Entry): number {
+  if (entry instanceof StoredEntry) return entry.length;
+  return 'length' in entry.value ? entry.value.length : 0;
 }
 
 /** Number of stored pages that an entry's value occupies; 0 if the value is inline. */
@@ -245,6 +253,8 @@ export class StoredLeaf implements Leaf {
   readonly kind = 'leaf';
   /** Whether the leaf refers to other pages. */
   readonly hasParts: boolean = false;
+  /** The number of entries. */
+  readonly count: number = 0;
   readonly #bytes: Uint8Array;
   #entries: readonly Entry[] | undefined;
 
@@ -252,15 +262,19 @@ export class StoredLeaf implements Leaf {
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     const reader = new PageReader(bytes, 1);
-    while (!reader.isAtEnd) if (reader.passEntry() !== undefined) this.hasParts = true;
+    for (; !reader.isAtEnd; this.count++) if (reader.passEntry() !== undefined) this.hasParts = true;
   }
 
   get entries(): readonly Entry[] {
+    return (this.#entries ??= this.decode());
+  }
+
+  /** Returns the entries without caching them. A scan reads each leaf once, and decoded leaves take several times their size in heap. */
+  decode(): readonly Entry[] {
     if (this.#entries !== undefined) return this.#entries;
     const reader = new PageReader(this.#bytes, 1);
     const entries: Entry[] = [];
     while (!reader.isAtEnd) entries.push(reader.entry());
-    this.#entries = entries;
     return entries;
   }
 

@@ -94,7 +94,11 @@ export async function readTogether(
   return {
     kind: 'read',
     held,
-    pages: new PagesBehind(() => isOutdated() || view.pages.isLacking, load),
+    pages: new PagesBehind(
+      () => isOutdated() || view.pages.isLacking,
+      load,
+      () => view.pages.bytes,
+    ),
     pagesOf: ({ trees }) => trees && view.trees[0]?.within(trees),
     answered,
     required,

@@ -9,7 +9,7 @@
 import { PageMap } from '../../core/pages/page-map.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
 import { PageTree, type PageSource } from '../../core/pages/page-tree.ts';
-import { decodePage, namesIn, type Page } from '../../core/pages/page.ts';
+import { decodePage, partsIn, type Page } from '../../core/pages/page.ts';
 import { treeName, type TreeName } from '../../core/pages/tree-name.ts';
 import { decodeTreeValue, type TreeValue } from '../../core/pages/tree-value.ts';
 import type { MaybePromise } from '../../core/maybe-promise.ts';
@@ -33,8 +33,15 @@ const decodedMax = 1_024;
 
 /** The number of `load` calls that a command needs to get from the root to a leaf. Prefetching starts only after this many calls. */
 const loadsWithoutMore = 3;
-/** The maximum number of pages that one `load` call prefetches (about 8 MiB). */
+/** The maximum number of pages that one `load` call prefetches, and their maximum size. */
 const morePagesMax = 8_192;
+const moreBytesMax = 8 * 1024 * 1024;
+/** The memory that a loaded leaf or inner page takes. */
+const pageBytes = 1_280;
+/** A page with a larger value is cached only if it had to be loaded. */
+const cachedValueBytesMax = 2_048;
+/** A page with a larger value is always read by `load`, so that the request can reserve memory for it first. */
+const directValueBytesMax = 60 * 1024;
 
 /** The sources of pages: the local disk, the cache and other nodes. */
 export interface PageSources {
@@ -61,6 +68,8 @@ export class TreePages implements PageSource {
   readonly #decoded = new PageMap<Page>();
   #missing = new PageMap<PageName>();
   #loads = 0;
+  #loadedBytes = 0;
+  #missingBytes = 0;
 
   constructor(options: {
     readonly name: TreeName;
@@ -83,12 +92,17 @@ export class TreePages implements PageSource {
     return new TreePages({ name: this.name, value, sources: this.#sources });
   }
 
-  page(name: PageName): Page | undefined {
+  page(name: PageName, bytes = 0): Page | undefined {
     const known = this.#decoded.get(name);
     if (known !== undefined) return known;
-    const page = this.#sources.cache.get(this.name, name) ?? this.#read(name);
-    if (page === undefined) this.#missing.set(name, name);
-    else if (this.#decoded.size < decodedMax) this.#decoded.set(name, page);
+    const page =
+      bytes > directValueBytesMax
+        ? undefined
+        : (this.#sources.cache.get(this.name, name) ?? this.#read(name));
+    if (page === undefined) {
+      if (!this.#missing.has(name)) this.#missingBytes += pageBytes + bytes;
+      this.#missing.set(name, name);
+    } else if (this.#decoded.size < decodedMax && bytes <= cachedValueBytesMax) this.#decoded.set(name, page);
     return page;
   }
 
@@ -106,12 +120,18 @@ export class TreePages implements PageSource {
     return this.#missing.size > 0;
   }
 
+  /** The memory that the loaded pages will take after the next `load`, not counting what it prefetches. */
+  get bytes(): number {
+    return this.#loadedBytes + this.#missingBytes;
+  }
+
   /** Loads the missing pages from the local disk or from other nodes. Returns false if a page is unavailable. */
   async load(): Promise<boolean> {
     const { store } = this.#sources;
     const missing = this.#missing.values();
     const more = this.#behindMissing(Math.min(morePagesMax, 2 ** (++this.#loads - loadsWithoutMore)));
     this.#missing = new PageMap();
+    this.#missingBytes = 0;
     const wanted = [...missing, ...more];
     const held = await Promise.all(wanted.map(async (name) => await store.get(this.name, name)));
     const others = wanted.filter((_, index) => held[index] === undefined);
@@ -124,13 +144,16 @@ export class TreePages implements PageSource {
   #behindMissing(count: number): Iterable<PageName> {
     const found = new PageMap<PageName>();
     let isBehind = false;
+    // Large values are prefetched only in proportion to what the request has asked for.
+    let bytesLeft = Math.min(moreBytesMax, this.bytes);
     const look = (page: Page): void => {
-      for (const name of namesIn(page)) {
-        if (found.size >= count) return;
+      for (const { name, length = 0 } of partsIn(page)) {
+        if (found.size >= count || bytesLeft < 0) return;
         const below = this.#decoded.get(name) ?? this.#sources.cache.get(this.name, name);
         if (this.#missing.has(name)) isBehind = true;
         else if (below !== undefined) look(below);
-        else if (isBehind) found.set(name, name);
+        else if (isBehind && (length <= cachedValueBytesMax || (bytesLeft -= length) >= 0))
+          found.set(name, name);
       }
     };
     for (let pass = 0; pass < 2 && count > 1; pass++) for (const { root } of this.trees) look(root);
@@ -143,6 +166,7 @@ export class TreePages implements PageSource {
   }
 
   #keep(record: StoredRecord): void {
+    this.#loadedBytes += Math.max(pageBytes, record.length);
     this.#decoded.set(record.key, decodePage(this.#sources.cache.keep(this.name, record)));
   }
 }
@@ -164,14 +188,16 @@ export const restIsAway = {
   message: 'part of this value is not available on any reachable node',
 } as const;
 
-export type LoadedPages = Pick<TreePages, 'isLacking' | 'load'>;
+export type LoadedPages = Pick<TreePages, 'isLacking' | 'load'> & Partial<Pick<TreePages, 'bytes'>>;
 
-/** Wraps a pair of functions as `LoadedPages`, so that `withPages` can use a custom loader. */
+/** Wraps functions as `LoadedPages`, so that `withPages` can use a custom loader. */
 export class PagesBehind implements LoadedPages {
   readonly #isLacking: () => boolean;
+  readonly #bytes: (() => number) | undefined;
   readonly load: () => Promise<boolean>;
 
-  constructor(isLacking: () => boolean, load: () => Promise<boolean>) {
+  constructor(isLacking: () => boolean, load: () => Promise<boolean>, bytes?: () => number) {
+    this.#bytes = bytes;
     this.#isLacking = isLacking;
     this.load = load;
   }
@@ -182,7 +208,12 @@ export class PagesBehind implements LoadedPages {
       const lacking = trees.filter(({ isLacking }) => isLacking);
       return (await Promise.all(lacking.map((pages) => pages.load()))).every(Boolean);
     };
-    return new PagesBehind(() => trees.some(({ isLacking }) => isLacking), load);
+    const bytes = (): number => trees.reduce((sum, pages) => sum + (pages.bytes ?? 0), 0);
+    return new PagesBehind(() => trees.some(({ isLacking }) => isLacking), load, bytes);
+  }
+
+  get bytes(): number {
+    return this.#bytes?.() ?? 0;
   }
 
   get isLacking(): boolean {

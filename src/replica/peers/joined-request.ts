@@ -38,11 +38,12 @@ export interface JoiningTerms {
  */
 const sameMs = 2;
 
-/** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span. */
+/** Whether a request can be joined with others. Traced requests are never joined, because each needs its own span, and
+ * neither is the read of a large record. */
 export function isJoinable(request: Request & Traced): request is JoinableRequest {
   const { kind } = request;
   const isOfKeys = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
-  return isOfKeys && request.traceparent === undefined;
+  return isOfKeys && request.traceparent === undefined && !(kind === 'get' && request.isAlone === true);
 }
 
 export class JoinedRequest {
@@ -101,10 +102,12 @@ export class JoinedRequest {
     }
     if ('run' in first) return { ...first, run: runOf(records, this.#terms.checksum, pages) };
     const { timeoutMs } = first;
-    if (tokens.length === 0) return { kind: 'get', timeoutMs, keys };
+    const isBounded = this.#parts.some((part) => part.kind === 'get' && part.isBounded === true);
+    const get = isBounded ? { timeoutMs, keys, isBounded } : { timeoutMs, keys };
+    if (tokens.length === 0) return { kind: 'get', ...get };
     return keys.length === 0
       ? { kind: 'get-fingerprints', timeoutMs, tokens }
-      : { kind: 'get-mixed', timeoutMs, tokens, keys };
+      : { kind: 'get-mixed', ...get, tokens };
   }
 
   /** Splits the result into one result per original request, in order. If the joined request failed, every request gets that failure. */
@@ -172,12 +175,16 @@ function shareOfRecords(result: CallResult, start: number, end: number): Reply {
   return result.cutoffsMs === undefined ? share : { ...share, cutoffsMs: result.cutoffsMs.slice(start, end) };
 }
 
-function heldWithin({ records, unsure }: HeldRecords, start: number, end: number): HeldRecords {
+function heldWithin({ records, unsure, oversized }: HeldRecords, start: number, end: number): HeldRecords {
   const within = (at: number): readonly number[] => (at >= start && at < end ? [at - start] : []);
-  return {
+  const held = {
     records: records.slice(start, end),
     unsure: unsure.size === 0 ? unsure : new Set([...unsure].flatMap(within)),
   };
+  const sizes = [...(oversized ?? [])].flatMap(([at, bytes]) =>
+    within(at).map((own) => [own, bytes] as const),
+  );
+  return sizes.length === 0 ? held : { ...held, oversized: new Map(sizes) };
 }
 
 function refusalsWithin(

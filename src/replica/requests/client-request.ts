@@ -10,7 +10,13 @@ import type { TokenKey } from '../../core/record/key-bytes.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { WaitingClient } from './admission-gate.ts';
-import type { PutRequest, ReadOutcome, RequestOptions, WriteOutcome } from './request-outcomes.ts';
+import type {
+  PutRequest,
+  ReadMemory,
+  ReadOutcome,
+  RequestOptions,
+  WriteOutcome,
+} from './request-outcomes.ts';
 
 export interface ClientRequest<Outcome> extends TokenKey {
   readonly client?: WaitingClient | undefined;
@@ -22,7 +28,10 @@ export interface ClientRequest<Outcome> extends TokenKey {
   onOutcome(outcome: Outcome): void;
 }
 
-export type ReadRequest = ClientRequest<ReadOutcome>;
+export interface ReadRequest extends ClientRequest<ReadOutcome> {
+  /** Asked before a large record is fetched. If it is absent, every record is fetched. */
+  readonly memory?: ReadMemory | undefined;
+}
 
 export interface WriteRequest extends ClientRequest<WriteOutcome> {
   /** The value; empty for a delete. Its bytes must not be modified after the request is submitted. */
@@ -58,6 +67,7 @@ export function readFor(options: KeyRequest, onOutcome: (outcome: ReadOutcome) =
     client,
     span: client?.span,
     options,
+    memory: options.memory,
     onOutcome,
   };
 }
@@ -96,8 +106,8 @@ export function deleteFor(request: KeyRequest, onOutcome: (outcome: WriteOutcome
  * may have getters, which a spread would lose.
  */
 export function readToldTo(read: ReadRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
-  const { source, keyStart, keyLength, token, client, span, options } = read;
-  return { source, keyStart, keyLength, token, client, span, options, onOutcome };
+  const { source, keyStart, keyLength, token, client, span, options, memory } = read;
+  return { source, keyStart, keyLength, token, client, span, options, memory, onOutcome };
 }
 
 /** Copies a write request, replacing its callback with `onOutcome`; see `readToldTo`. */

@@ -6,6 +6,8 @@
  * key is absent. A node that may have lost acknowledged writes of the key replies "unsure". If the replies differ or a node is unsure, the
  * versions are fetched and merged (reconcile-read.ts).
  *
+ * For a large record, the node returns only its size. Once the client's request has reserved that much memory, the key is read again alone.
+ *
  * Invariant: for every pending read, all replies so far are equal.
  */
 
@@ -35,6 +37,8 @@ export interface ReadBatch {
    */
   readonly strict: boolean;
   readonly timeoutMs: number;
+  /** Set if the only read has been admitted for a large record: the deadline of that read, in monotonic time. */
+  readonly largeUntilMs?: number;
   /** Called once for each read. */
   readonly onOutcome: (read: ReadRequest, outcome: ReadOutcome) => void;
 }
@@ -72,7 +76,7 @@ class CoordinatedReads {
   #answered = 0;
   /** The records of all keys in the batch, kept for read repair of replicas that turn out to be stale. */
   #records: HeldRecords['records'] | undefined;
-  /** The batch indexes of the reads that are being reconciled. */
+  /** The batch indexes of the reads that have left the batch, to be reconciled or read alone. */
   #reconciled: Set<number> | undefined;
   /** True once every read has been answered, except the reads that are being reconciled. */
   #isAnswered = false;
@@ -81,12 +85,13 @@ class CoordinatedReads {
     this.#nodeContext = nodeContext;
     this.#readRepair = readRepair;
     this.#batch = batch;
-    this.#deadlineMs = nodeContext.clock.monotonicNow() + batch.timeoutMs;
+    this.#deadlineMs = batch.largeUntilMs ?? nodeContext.clock.monotonicNow() + batch.timeoutMs;
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: batch.reads,
       nodes: batch.nodes,
       // Don't query extra nodes during a rebalance: a departing replica's reply would not help, and would force reconciliation.
       asksFew: batch.holders.isMoving,
+      records: batch.largeUntilMs === undefined ? 'small' : 'large',
       deadlineMs: this.#deadlineMs,
       // Keep requesting full records until they arrive, since the overdue node may be the one that was asked for them.
       nextWant: () => (this.#records === undefined ? 'records' : 'fingerprints'),
@@ -106,11 +111,26 @@ class CoordinatedReads {
     } else if (answer instanceof Fingerprints) {
       this.#onFingerprints(from, answer);
     } else {
+      for (const [index, bytes] of answer.oversized ?? []) this.#readLarge(index, bytes);
       const held = this.#fingerprintsOf(from, answer);
       this.#records ??= answer.records;
       this.#onFingerprints(from, held);
     }
     this.#reconcileRestIfStuck();
+  }
+
+  /** Takes a read out of the batch, and starts it again alone if its client has memory for the record. */
+  #readLarge(index: number, bytes: number): void {
+    const { reads, r, onOutcome } = this.#batch;
+    const read = reads[index];
+    if (read === undefined || this.#isAnswered || this.#isReconciled(index)) return;
+    (this.#reconciled ??= new Set()).add(index);
+    if (this.#isDone) this.#fanOut.stop();
+    const refusal = read.memory?.admit(read.token, bytes);
+    if (refusal !== undefined)
+      return onOutcome(read, { kind: 'unavailable', ...refusal, answered: 0, required: r });
+    const alone = { ...this.#batch, reads: [read], largeUntilMs: this.#deadlineMs };
+    coordinateReads(this.#nodeContext, this.#readRepair, alone);
   }
 
   #fingerprintsOf(from: NodeId, { records, unsure }: HeldRecords): Fingerprints {

@@ -9,13 +9,16 @@
 import type { NodeId } from '../../core/config.ts';
 import { tokenList, type Fingerprints } from '../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../core/record/key-bytes.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { CancelTimer } from '../../ports/clock.ts';
-import type { HeldRecords } from '../../protocol/messages.ts';
+import type { GetRequest, HeldRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
 import type { NodeContext } from '../node-context.ts';
 
 /** On average, one in this many batches queries all N nodes, so that replicas outside the quorum are compared too. */
 const askAllOneIn = 32;
+
+const bounded = { isBounded: true } as const;
 
 export type Want = 'records' | 'fingerprints';
 
@@ -32,6 +35,11 @@ export interface FanOutOptions {
   readonly nodes: readonly NodeId[];
   /** If true, the batch queries only as many nodes as the quorum needs, plus replacements for nodes that fail or are late. */
   readonly asksFew?: boolean;
+  /**
+   * `small`: nodes return only the size of a large record. `large`: the only key has a large record, which needs a message of its own. By
+   * default, nodes return as many records as fit in their reply.
+   */
+  readonly records?: 'small' | 'large';
   /** The deadline of the reads, in monotonic time. */
   readonly deadlineMs: number;
   /** Returns the data to request from an additional node: full records, or only their fingerprints (digests). */
@@ -111,7 +119,7 @@ export class ReadFanOut {
   #send(nodes: readonly NodeId[], want: Want): void {
     if (nodes.length === 0) return;
     const { config, calls, clock, replica } = this.#nodeContext;
-    const { keys, deadlineMs } = this.#options;
+    const { keys, deadlineMs, records } = this.#options;
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
     const tokens = want === 'fingerprints' ? tokenList(keys) : [];
     if (peers.length > 0) {
@@ -119,14 +127,24 @@ export class ReadFanOut {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicNow()));
       const request =
         want === 'records'
-          ? ({ kind: 'get', timeoutMs, keys } as const)
+          ? this.#getRequest(timeoutMs)
           : ({ kind: 'get-fingerprints', timeoutMs, tokens } as const);
       calls.ask(peers, request, timeoutMs, (node, result) => this.#end(node, this.#answerIn(result)));
     }
     if (peers.length === nodes.length) return;
-    const held = want === 'records' ? replica.reads.records(keys) : replica.reads.fingerprints(tokens);
+    const held =
+      want === 'records'
+        ? replica.reads.records(keys, records === 'small' ? bounded : undefined)
+        : replica.reads.fingerprints(tokens);
     if (held instanceof Promise) void held.then((later) => this.#end(config.id, later));
     else this.#end(config.id, held);
+  }
+
+  #getRequest(timeoutMs: number): GetRequest {
+    const { keys, records } = this.#options;
+    if (records === 'large') return { kind: 'get', timeoutMs, keys, isAlone: true };
+    const isBounded = records === 'small' && this.#nodeContext.placement.level >= levelFor.boundedReads;
+    return isBounded ? { kind: 'get', timeoutMs, keys, isBounded } : { kind: 'get', timeoutMs, keys };
   }
 
   #answerIn(result: CallResult): HeldRecords | Fingerprints | undefined {

@@ -15,14 +15,17 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { MaybePromise } from '../../core/maybe-promise.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOfHigh } from '../../core/ring/token.ts';
-import type { HeldRecords } from '../../protocol/messages.ts';
+import type { GetRequest, HeldRecords } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 
 /** The empty set of unsure key indexes, shared by nearly all replies. */
 const noPositions: ReadonlySet<number> = new Set();
 
+/** A bounded read returns only the size of a record that is larger than this. */
+const boundedRecordBytesMax = 64 * 1024;
+
 export interface ReplicaReadsOptions {
-  readonly store: Pick<Store, 'get' | 'fingerprints' | 'findHinted' | 'cutoffFor'>;
+  readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHinted' | 'cutoffFor'>;
   readonly partitions: number;
   readonly owns: (partition: number) => boolean;
   /** True if this node still has every write that it acknowledged in the partition. Called only for partitions that this node owns. */
@@ -30,6 +33,8 @@ export interface ReplicaReadsOptions {
   /** Called with the error of each failed read. */
   readonly onRefused: (error: unknown) => void;
 }
+
+export type ReadBounds = Pick<GetRequest, 'isBounded'>;
 
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions;
@@ -39,8 +44,13 @@ export class ReplicaReads {
     this.#options = options;
   }
 
-  /** Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. */
-  records(keys: readonly TokenKey[]): MaybePromise<HeldRecords> {
+  /**
+   * Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. A bounded read
+   * reports the size of a large record instead of reading it.
+   */
+  records(keys: readonly TokenKey[], { isBounded }: ReadBounds = {}): MaybePromise<HeldRecords> {
+    const { store } = this.#options;
+    let oversized: Map<number, number> | undefined;
     const records = new Array<StoredRecord | undefined>(keys.length).fill(undefined);
     let unsure: Set<number> | undefined;
     const doubt = (at: number): void => {
@@ -51,6 +61,12 @@ export class ReplicaReads {
     let index = 0;
     for (const key of keys) {
       const at = index++;
+      const bytes = isBounded === true ? store.recordBytes(key.token) : 0;
+      if (bytes > boundedRecordBytesMax) {
+        (oversized ??= new Map()).set(at, bytes);
+        doubt(at);
+        continue;
+      }
       const record = this.#record(key, at, doubt);
       if (!(record instanceof Promise)) {
         records[at] = record;
@@ -69,16 +85,19 @@ export class ReplicaReads {
         ),
       );
     }
-    if (waits === undefined) return { records, unsure: unsure ?? noPositions };
-    return Promise.all(waits).then(() => ({ records, unsure: unsure ?? noPositions }));
+    const held = (): HeldRecords =>
+      oversized === undefined
+        ? { records, unsure: unsure ?? noPositions }
+        : { records, unsure: unsure ?? noPositions, oversized };
+    return waits === undefined ? held() : Promise.all(waits).then(held);
   }
 
   /**
    * Reads records for a peer. Records that don't fit in one reply are omitted and marked as unsure, and the peer then requests each of them
    * separately.
    */
-  recordsForPeer(keys: readonly TokenKey[]): MaybePromise<HeldRecords> {
-    const held = this.records(keys);
+  recordsForPeer(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<HeldRecords> {
+    const held = this.records(keys, bounds);
     return held instanceof Promise ? held.then(withinOneMessage) : withinOneMessage(held);
   }
 
@@ -133,7 +152,8 @@ export class ReplicaReads {
 }
 
 /** Omits the records that don't fit in one reply, and marks them as unsure. If only one key was requested, its record is always sent. */
-function withinOneMessage({ records, unsure }: HeldRecords): HeldRecords {
+function withinOneMessage(held: HeldRecords): HeldRecords {
+  const { records, unsure } = held;
   let bytes = 0;
   const leftOut = new Set(unsure);
   const fitting = records.map((record, index) => {
@@ -142,7 +162,7 @@ function withinOneMessage({ records, unsure }: HeldRecords): HeldRecords {
     if (record !== undefined) leftOut.add(index);
     return undefined;
   });
-  return leftOut.size === unsure.size ? { records, unsure } : { records: fitting, unsure: leftOut };
+  return leftOut.size === unsure.size ? held : { ...held, records: fitting, unsure: leftOut };
 }
 
 /** Replaces each fingerprint that this node does not vouch for with "unsure". */

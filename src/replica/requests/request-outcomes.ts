@@ -14,6 +14,18 @@ import type { Token } from '../../core/ring/token.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { WaitingClient } from './admission-gate.ts';
 
+/** Decides whether a client's read may bring something large into memory. */
+export interface ReadMemory {
+  /**
+   * Reserves `bytes` for a record, or for the B+tree pages that the request has loaded. A second call for the same `subject` replaces the
+   * first. Returns the reason if there is no memory; the read then ends as `unavailable`. Must not throw.
+   */
+  admit(
+    subject: Token | 'pages',
+    bytes: number,
+  ): { readonly code: ErrorCode; readonly message: string } | undefined;
+}
+
 /** Per-request overrides of the cluster's settings. `r` and `w` must be between 1 and N. */
 export interface RequestOptions {
   readonly r?: number | undefined;
@@ -37,6 +49,8 @@ export interface RequestOptions {
    * keys).
    */
   readonly ofRecord?: true;
+  /** Asked before a large record is fetched. If it is absent, every record is fetched. */
+  readonly memory?: ReadMemory | undefined;
 }
 
 export interface PutRequest extends RequestOptions {
