@@ -1,6 +1,7 @@
 /** The interface through which the HTTP frontend passes Redis commands to the Redis frontend, which runs them. */
 
 import type { User } from './access/users.ts';
+import type { Reservation } from './memory/reservation.ts';
 
 export interface CallsByHttp {
   readonly calls: readonly (readonly Buffer[])[];
@@ -12,6 +13,8 @@ export interface CallsByHttp {
   readonly address: string;
   /** The client's display name. It defaults to the name of the web console. */
   readonly client?: string;
+  /** The reservation to which the replies are charged. Without it, their memory is not limited. */
+  readonly reservation?: Reservation;
 }
 
 /** The help for one command. */

@@ -28,10 +28,20 @@ export const clientLimits = {
    * Maximum pipelined HTTP requests waiting to start on one connection. This is about as many minimal requests as fit in two socket reads.
    */
   clientHeldRequestsMax: 4_096,
-  /**
-   * Maximum total bytes of queued replies, across all connections. Beyond this, a GET fails with `OVERLOADED` before it fetches the value.
-   */
-  clientOutputBytesTotalMax: 512 * mebibyte,
+  /** The largest size of the reply budget (memory/reply-budget.ts). It is smaller in a process with less memory. */
+  replyBudgetBytesMax: 512 * mebibyte,
+  /** One request may reserve at least this much, however small the budget: the largest reply, and what it is built from. */
+  replyReservationBytesMin: 128 * mebibyte,
+  /** How long a request waits for reply memory. This outlasts several rounds of disconnecting clients that do not read. */
+  replyWaitMsMax: 30_000,
+  /** Replies up to this size are not counted in the budget. A full pipeline of them takes less than the buffers of its socket. */
+  replyUncountedBytesMax: 2 * kibibyte,
+  /** A reply up to this size never waits for other clients. */
+  replySmallBytesMax: 64 * kibibyte,
+  /** A connection may always hold this many bytes of replies, even if the budget is exhausted. */
+  replySmallBytesPerConnection: 256 * kibibyte,
+  /** What a request with several commands reserves at once if its replies are large: the limit of its replies, and one copy of them. */
+  replyLumpBytes: 64 * mebibyte,
   /** A client whose reply queue is full is disconnected if it reads nothing for this long. */
   clientReadStallMs: 5_000,
   /** How long a connection may make no progress while a request or reply is incomplete. */

@@ -8,7 +8,7 @@
  */
 
 import { equalBytes } from '../core/bytes.ts';
-import { assert } from '../core/errors.ts';
+import { assert, StoreError } from '../core/errors.ts';
 import { noDot } from '../core/record/dot.ts';
 import { exactTime, type TimeBounds } from '../core/time-bounds.ts';
 import type { NodeApi } from '../replica/node-api.ts';
@@ -32,6 +32,7 @@ import {
 } from '../replica/requests/request-outcomes.ts';
 import { refusalOf } from '../replica/requests/version-check.ts';
 import { RequestGathering } from './request-gathering.ts';
+import { nextSlice } from './time-slices.ts';
 
 /**
  * The execution mode. The `plain` modes use quorum reads and writes without consensus. These modes access each key separately, so an
@@ -63,8 +64,8 @@ export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decid
   readonly way: Way;
   /** Computes the reply and the writes. It may be called more than once; see `RepeatedDecision`. */
   readonly decide: (held: KeysToChange, time: TimeBounds) => DecisionOnKeys<Answer> | 'unfinished';
-  /** Request options for quorum reads and blind writes. */
-  readonly options?: Pick<RequestOptions, 'quorumMode' | 'context'> | undefined;
+  /** Request options for reads and blind writes. */
+  readonly options?: Pick<RequestOptions, 'quorumMode' | 'context' | 'memory'> | undefined;
   /** Called with the outcome of each quorum read. It returns that outcome, or a refusal that replaces it. */
   readonly onRead?: (read: ReadOutcome) => ReadOutcome;
   /** Called with the outcome of each quorum write and its index in `changes`. Some writes may succeed while others fail. */
@@ -79,6 +80,8 @@ export interface Store {
   readonly wallNow: () => number;
   /** Calls `callback` after at least `delayMs`, which is at most 2^31 - 1; returns a function that cancels the timer. */
   readonly after: (delayMs: number, callback: () => void) => () => void;
+  /** Resolves when a long-running read may run its next time slice. The default is a timer without delay. */
+  readonly nextSlice?: () => Promise<void>;
 }
 
 /** Creates a `Store` that uses real timers. Quorum reads and writes are sent to `requests`. */
@@ -88,7 +91,7 @@ export function storeOf(node: NodeApi, wallNow: () => number, requests = node.re
     const timer = setTimeout(callback, delayMs).unref();
     return () => clearTimeout(timer);
   };
-  return { node, gathering: new RequestGathering(requests), wallNow, after };
+  return { node, gathering: new RequestGathering(requests), wallNow, after, nextSlice };
 }
 
 /** Executes an operation. If `decide` throws during an atomic update, the outcome is `refused`. In any other mode, the promise rejects. */
@@ -119,7 +122,7 @@ const withoutPages = { kind: 'refused', ...restIsAway } as const;
 
 async function readTogether<Answer>(store: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
   const { key, keys = [], client } = work;
-  const read = await store.node.readTogether({ key, keys, client });
+  const read = await store.node.readTogether({ key, keys, client, memory: work.options?.memory });
   if (read.kind === 'unavailable') return { ...read, kind: 'refused' };
   const decision = await decided(store, work, read);
   return decision === undefined ? withoutPages : done(decision);
@@ -246,15 +249,17 @@ function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
 
 /**
  * Runs `decide` on the values that were read, yielding between time slices. Resolves to undefined if a page of a large collection cannot be
- * fetched.
+ * fetched. Throws if the request has no memory for the pages.
  */
 async function decided<Answer>(
   store: Store,
-  { decide, way }: Work<Answer>,
+  { decide, way, options }: Work<Answer>,
   { held, pages }: { readonly held: HeldKeys; readonly pages: LoadedPages | undefined },
 ): Promise<DecisionOnKeys<Answer> | undefined> {
   let loads = 0;
   const load = (): Promise<boolean> => {
+    const refusal = options?.memory?.admit('pages', pages?.bytes ?? 0);
+    if (refusal !== undefined) throw new StoreError(refusal.code, refusal.message);
     loads++;
     return pages?.load() ?? Promise.resolve(false);
   };
@@ -271,6 +276,6 @@ async function decided<Answer>(
   for (;;) {
     const result = (await withPages(loaded, run))?.result;
     if (result !== 'unfinished') return result;
-    await new Promise<void>((resolve) => store.after(0, resolve));
+    await (store.nextSlice?.() ?? new Promise<void>((resolve) => store.after(0, resolve)));
   }
 }

@@ -11,6 +11,7 @@ import { SystemClock } from '../platform/system-clock.ts';
 import type { Observer } from '../ports/observer.ts';
 import { boundAddressOf, formatAddress, localAddressOf, type Address } from '../program/address.ts';
 import { clientAddressOf } from '../config/cluster-settings.ts';
+import { workerCountVariable } from '../frontends/memory/process-memory.ts';
 import { refuseTaken } from './bind-error.ts';
 import { CommandFailure, exitCodes, UsageFailure } from '../program/command-failure.ts';
 import { foreignDataProblem } from './foreign-data.ts';
@@ -56,6 +57,7 @@ export async function serveWorkers(
     workers,
     launch: (worker, events) =>
       launchWorker([...commandLineOf(settings), '--worker', String(worker)], events, {
+        env: { [workerCountVariable]: String(workers) },
         log: hangup.logDescriptor,
       }),
     clock: new SystemClock(),

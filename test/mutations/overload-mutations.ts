@@ -4,6 +4,30 @@ import type { Mutation } from './mutation.ts';
 
 export const overloadMutations: readonly Mutation[] = [
   {
+    name: 'reply-waits-for-budget',
+    guarantee: 'a large reply is not built while the reply budget is exhausted',
+    file: 'src/frontends/memory/reservation.ts',
+    find: 'if (more <= account.spareRoom) return this.#add(0, more);',
+    replace: 'return this.#add(0, more);',
+    tests: ['src/frontends/memory/reservation.test.ts'],
+  },
+  {
+    name: 'deferred-update-keeps-order',
+    guarantee: 'no update overtakes an earlier update of its connection that waits for memory',
+    file: 'src/frontends/redis/memory/operation-meter.ts',
+    find: 'if (first !== undefined && first.#isBefore(this)) this.#defer(0);',
+    replace: '',
+    tests: ['src/frontends/redis/memory/operation-meter.test.ts'],
+  },
+  {
+    name: 'large-record-is-admitted',
+    guarantee: 'a coordinator fetches a large record only once its client has memory for it',
+    file: 'src/replica/requests/replica-reads.ts',
+    find: 'if (bytes > boundedRecordBytesMax) {',
+    replace: 'if (bytes < 0) {',
+    tests: ['src/replica/requests/large-reads.test.ts'],
+  },
+  {
     name: 'admission-limit-holds',
     guarantee: 'no request starts while the admission limit is reached',
     file: 'src/replica/requests/admission-gate.ts',

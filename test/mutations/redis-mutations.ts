@@ -199,8 +199,8 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-parked-values-let-go',
     guarantee: 'values that wait behind a slow reply have a bound',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'pending.parked = true;\n        return;',
-    replace: '',
+    find: 'pending.isGathered && !this.#hasMemory(pending, replyBytes)',
+    replace: 'pending.refusedBytes > 0',
     tests: [connections],
   },
   {

@@ -14,6 +14,7 @@ import type { User } from '../access/users.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
 import { storeOf, type Store } from '../execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
+import { processReplyBudget, type ReplyBudget } from '../memory/reply-budget.ts';
 import { requestMemoryOf, type RequestMemory } from '../recent/request-memory.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
@@ -78,6 +79,8 @@ export interface HttpFrontendConfig {
   readonly redis?: CommandsByHttp;
   /** The settings and requirements reported to nodes that join the cluster through this node; none by default. */
   readonly joinTerms?: JoinTerms;
+  /** The memory budget for replies; by default the budget of the process. */
+  readonly replyBudget?: ReplyBudget;
   readonly timeouts?: Partial<HttpTimeouts>;
   /** Overrides for the default limits. */
   readonly limits?: Partial<PipelineLimits> & {
@@ -115,13 +118,13 @@ export function createHttpFrontend(options: {
 }): HttpFrontend {
   const { node, config, observer, wallNow = () => node.wallNow() } = options;
   const settings = withDefaults(options, wallNow);
-  const { valueBytesMax, access, memory } = settings;
+  const { valueBytesMax, access, memory, replyBudget } = settings;
   const bodyBytesInFlightMax = config.limits?.bodyBytesInFlightMax ?? clientLimits.bodyBytesInFlightMax;
   const load: FrontendLoad = { requests: 0, outputBytes: 0, bodyBytes: 0, stopping: false };
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
   const store = storeOf(node, wallNow);
   const keys = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
-  answerOtherRegions(store, keys);
+  answerOtherRegions(store, keys, replyBudget);
   const operator = new OperatorRoutes({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
 
   function serve(reply: ClientReply): void {
@@ -176,6 +179,7 @@ export function createHttpFrontend(options: {
     {
       limits: pipeline,
       load,
+      replyBudget,
       observer,
       notes: new NotedReplies(memory),
       isCrowded: () => node.isCrowded,
@@ -229,6 +233,7 @@ function withDefaults(
     copies: undefined,
     redis: undefined,
     heap: heapBudgetsFor(config.limits?.heapBytes),
+    replyBudget: processReplyBudget(),
     partsCounters: () => ({}),
     paths: { log: '', snapshot: '', hints: '' },
     others: unreachable,
@@ -239,8 +244,8 @@ function withDefaults(
   };
 }
 
-function answerOtherRegions(store: Store, keys: KeyHandler): void {
-  serveOtherRegions(store.node, (exchange, target) => {
+function answerOtherRegions(store: Store, keys: KeyHandler, budget: ReplyBudget): void {
+  serveOtherRegions(store.node, budget, (exchange, target) => {
     if (isKeyPath(target.path)) keys.handleHere(exchange, target);
     else void answerTogether(store, exchange);
   });
@@ -269,7 +274,6 @@ const defaultPipelineLimits: Omit<PipelineLimits, 'replyBytesMax'> = {
   pipelineMax: clientLimits.clientPipelineMax,
   heldMax: clientLimits.clientHeldRequestsMax,
   outputBytesMax: clientLimits.clientOutputBytesMax,
-  outputBytesTotalMax: clientLimits.clientOutputBytesTotalMax,
   requestsMax: clientLimits.requestsInFlightMax,
   stallMs: clientLimits.clientStallMs,
   readStallMs: clientLimits.clientReadStallMs,

@@ -23,6 +23,9 @@ import { keyTreeRoute } from './keys/key-tree-route.ts';
 import { commandsRoutes } from './commands/commands-route.ts';
 import { recentRoutes } from './monitoring/recent-routes.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
+import { meteredRead, type ReadMeter } from '../memory/metered-read.ts';
+import type { ReplyBudget } from '../memory/reply-budget.ts';
+import { nextSlice } from '../time-slices.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
 import { EventStreams } from './connection/event-streams.ts';
 import { heapCosts, type HeapBudgets } from './connection/heap-budget.ts';
@@ -57,6 +60,7 @@ export interface OperatorOptions {
   readonly valueBytesMax: number;
   readonly bodyBytesInFlightMax: number;
   readonly heap: HeapBudgets;
+  readonly replyBudget: ReplyBudget;
   readonly paths: PersistencePaths;
   readonly peerTls: (() => PeerTlsStatus) | undefined;
   readonly clientTls: ClientTlsStatus | undefined;
@@ -72,6 +76,19 @@ export interface OperatorOptions {
 
 type Release = () => void;
 
+/**
+ * The routes that change nothing, and whose reply grows with the data. Their size is known only afterwards, so a reply without memory is
+ * discarded and built again. The routes for Redis commands reserve memory themselves, and the routes for monitoring never wait.
+ */
+const listings: ReadonlySet<Route['name']> = new Set([
+  'GET /keys',
+  'GET /keys/tree',
+  'POST /keys/about',
+  'POST /internal/get',
+  'POST /internal/keys',
+  'GET /debug/requests',
+]);
+
 export class OperatorRoutes {
   readonly #options: OperatorOptions;
   readonly #recent: RecentLoad;
@@ -83,7 +100,7 @@ export class OperatorRoutes {
     this.#options = options;
     const { node, observer, copies, valueBytesMax, redis } = options;
     const recent = (this.#recent = new RecentLoad(node));
-    const streams = (this.#streams = new EventStreams(observer, options.heap.streams));
+    const streams = (this.#streams = new EventStreams(observer, options.heap.streams, options.replyBudget));
     const withMessages = { ...options, streams, messages: node.messages };
     const messageStreams = new MessageStreams(withMessages);
     const routes = [
@@ -187,7 +204,13 @@ export class OperatorRoutes {
       const [user, address] = [reply.user?.name, reply.remoteAddress];
       this.#options.access.asked({ user, address, act: `${route.name}${what.slice(0, 500)}` });
     }
-    const answer = await route.handle({ ...target, body, reply });
+    const handle = async (meter?: ReadMeter): Promise<Answer | undefined> => {
+      if (meter !== undefined) await nextSlice();
+      const answer = await route.handle({ ...target, body, reply });
+      meter?.require(answer?.body?.length ?? 0);
+      return answer;
+    };
+    const answer = await (listings.has(route.name) ? meteredRead(reply.reservation, handle) : handle());
     if (answer !== undefined) send(reply, answer);
   }
 

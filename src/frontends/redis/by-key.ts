@@ -11,14 +11,16 @@ import { clientLimits } from '../client-limits.ts';
 import { wrongArguments } from './command-words.ts';
 import { keysOf, type Call } from './command.ts';
 import {
-  arrayReply,
   CommandError,
   integerReply,
   nullReply,
   okReply,
   replyBytesOf,
+  wholeReplyOf,
   type Reply,
 } from './reply.ts';
+import type { OperationMeter } from './memory/operation-meter.ts';
+import { ReplyBuilder } from './memory/reply-builder.ts';
 import type { Session } from './session.ts';
 import { distinct, forEachKey, keysAtOnce } from './several-keys.ts';
 import { runOperation, type WantedOperation } from './operation.ts';
@@ -41,11 +43,23 @@ export async function runKeyByKey(
 }
 
 /** Runs the command as quorum reads or writes without Paxos, in batches of limited size. Throws `CommandError`. */
-export async function runPlainly(session: Session, { command, words }: Call, way: Way): Promise<Reply> {
+export function runPlainly(session: Session, call: Call, way: Way, meter: OperationMeter): Promise<Reply> {
+  const { name, keys: { step = 1 } = {} } = call.command;
+  if ((call.words.length - 1) % step !== 0) throw wrongArguments(name);
+  if (way !== 'plain read') return runBatches(session, call, way);
+  meter.isReading = true;
+  return meter.run(() => runBatches(session, call, way, meter));
+}
+
+async function runBatches(
+  session: Session,
+  { command, words }: Call,
+  way: Way,
+  meter?: OperationMeter,
+): Promise<Reply> {
   const { byKey, onKey, keys: { step = 1 } = {} } = command;
   const count = (words.length - 1) / step;
-  if (!Number.isInteger(count)) throw wrongArguments(command.name);
-  let [bytes, stored] = [0, 0];
+  let [bytes, stored, sum] = [0, 0, 0];
   const counting: Pick<WantedOperation, 'onRead' | 'onWritten'> = {
     // Once the total size of the values exceeds the limit, replace each further value with an error. Otherwise the reads that are still in
     // flight could exhaust memory.
@@ -55,25 +69,34 @@ export async function runPlainly(session: Session, { command, words }: Call, way
     },
     onWritten: ({ kind }) => void (stored += Number(kind === 'stored')),
   };
-  const replies: Reply[] = [];
+  const values = new ReplyBuilder('array', meter);
   for (let done = 0; done < count;) {
+    // The batches of all long commands take turns, so that they do not add up in one tick.
+    if (done > 0 && count > 2 * clientPipelineMax) await session.server.nextSlice?.();
     const atOnce =
       byKey === 'list' ? keysAtOnce(done, bytes) : byKey === 'all' ? clientPipelineMax : redisKeysAtOnceMax;
     const part = words.slice(0, 1).concat(words.slice(1 + done * step, 1 + (done += atOnce) * step));
-    const work: WantedOperation['work'] = (cell) => onKey?.(cell, part) ?? nullReply;
+    const work: WantedOperation['work'] = (cell) => {
+      const reply = onKey?.(cell, part) ?? nullReply;
+      return reply.kind === 'lazy' ? wholeReplyOf(reply) : reply;
+    };
     const reply = await runOperation(session.server, [session], {
       ...counting,
       way,
       keys: keysOf(command, part),
       work,
+      options: meter && { memory: meter },
     });
     const known = byKey === 'all' ? ` (${stored} of ${count} keys are known to be set)` : '';
     if (reply.kind === 'error') throw new CommandError(reply.text + known);
-    replies.push(reply);
+    meter?.forgetReads();
+    if (reply.kind === 'integer') sum += Number(reply.value);
+    if (reply.kind === 'array') for (const value of reply.items) values.add(value);
+    // Reserve for the remaining keys early, so that little is read in vain if the command has to wait.
+    if (byKey === 'list' && done < count)
+      meter?.expectReply(Math.min((bytes / done) * count, clientOutputBytesMax) - values.encodedBytes);
   }
-  if (byKey === 'list')
-    return arrayReply(replies.flatMap((reply) => (reply.kind === 'array' ? reply.items : [])));
-  return byKey === 'all' ? okReply : sumOf(replies);
+  return byKey === 'list' ? values.finish() : byKey === 'all' ? okReply : integerReply(sum);
 }
 
 function sumOf(replies: readonly Reply[]): Reply {

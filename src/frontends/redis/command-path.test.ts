@@ -9,8 +9,8 @@ import { test } from 'node:test';
  */
 const most = {
   GET: { files: 18, steps: 40 },
-  INCR: { files: 25, steps: 60 },
-  EVAL: { files: 32, steps: 100 },
+  INCR: { files: 26, steps: 70 },
+  EVAL: { files: 34, steps: 110 },
 };
 
 test('a command has a short code path through the frontends', () => {

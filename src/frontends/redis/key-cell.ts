@@ -24,6 +24,7 @@ import {
 import type { Database } from './database.ts';
 import type { ScanPlaces } from './keys/scan-cursor.ts';
 import type { LastRead } from './last-read.ts';
+import type { OperationMeter } from './memory/operation-meter.ts';
 import type { Outbox } from './pubsub/outbox.ts';
 import { wrongType, type Reply } from './reply.ts';
 
@@ -54,7 +55,9 @@ export interface OperationOfCells {
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
   /** Returns the cell of another key. Absent in a single-key operation; `KeyCell.beside` then returns the same cell for every key. */
-  beside?(key: Buffer, database: number): KeyCell;
+  beside?(key: Buffer, database: number, use?: 'once'): KeyCell;
+  /** The meter of the command, script or transaction that is running; absent if its memory is not limited. */
+  meter?: OperationMeter | undefined;
 }
 
 /** A query for about `count` keys that match a pattern, starting at a `SCAN` cursor. */
@@ -162,6 +165,12 @@ export class KeyCell {
   beside(key: Buffer, database = this.database): KeyCell {
     if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
     return this.operation.beside?.(key, database) ?? this;
+  }
+
+  /** Like `beside`, for a key that is only read once. The operation does not keep a new cell, so the cell must not be changed. */
+  peek(key: Buffer): KeyCell {
+    if (key.length > 0 && key.equals(this.name)) return this;
+    return this.operation.beside?.(key, this.database, 'once') ?? this;
   }
 
   /**

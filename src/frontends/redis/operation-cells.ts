@@ -23,6 +23,7 @@ import {
   type OperationOfCells,
 } from './key-cell.ts';
 import type { LastRead } from './last-read.ts';
+import type { OperationMeter } from './memory/operation-meter.ts';
 import { Outbox } from './pubsub/outbox.ts';
 import { CommandError, crossSlot } from './reply.ts';
 import { seededRandom } from './seeded-random.ts';
@@ -101,6 +102,7 @@ export class OperationCells implements OperationOfCells {
   readonly first: KeyCell;
   /** The pub/sub messages to send; undefined until a command first uses `outbox`. */
   messages: Outbox | undefined;
+  meter: OperationMeter | undefined = undefined;
   readonly #operation: OperationOfClients;
   /** Whether the access path can handle several keys atomically. */
   readonly #isTogether: boolean;
@@ -154,7 +156,7 @@ export class OperationCells implements OperationOfCells {
   }
 
   /** Returns the cell of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
-  beside(name: Buffer, database: number): KeyCell {
+  beside(name: Buffer, database: number, use?: 'once'): KeyCell {
     const { server, way, keys } = this.#operation;
     if (way === 'look') return new KeyCell(undefined, this, { name, database });
     // An operation that does not use Paxos can access only its declared keys. If it declared just one, `name` has not been read from the
@@ -172,7 +174,7 @@ export class OperationCells implements OperationOfCells {
     if (this.#isTogether && !areTogether(server.node, this.#first.stored, stored))
       throw notTogether([this.#first.stored, stored]);
     const added = this.#cellOf(stored, name, database);
-    (this.#others ??= new Map()).set(text, added);
+    if (use === undefined || way !== 'read') (this.#others ??= new Map()).set(text, added);
     return added.cell;
   }
 

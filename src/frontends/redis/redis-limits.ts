@@ -1,6 +1,7 @@
 /** Resource limits for Redis clients: per request, per connection, and for all connections together. */
 
 import { clientLimits } from '../client-limits.ts';
+import { heapLimitBytes } from '../memory/process-memory.ts';
 
 export interface RequestLimits {
   /** Maximum length of a line: an inline command, or the header of an array or bulk string. */
@@ -14,11 +15,12 @@ export interface RequestLimits {
 export interface RedisLimits extends RequestLimits {
   /** Maximum number of requests per connection that are running, or whose replies are not yet written to the socket. */
   readonly pipelineMax: number;
-  /** Maximum bytes of unsent replies, per connection and in total. */
+  /** Maximum bytes of unsent replies, per connection. */
   readonly outputBytesMax: number;
-  readonly outputBytesTotalMax: number;
   /** Maximum bytes of received requests that have no reply yet, across all connections. */
   readonly requestBytesTotalMax: number;
+  /** How many times the commands queued by `MULTI` count toward that limit. They take heap, so they count more if the heap is small. */
+  readonly queuedBytesWeight: number;
   /** How long a client may leave its replies unread before it is disconnected. */
   readonly readStallMs: number;
   /** How long a client may pause in the middle of a request before it is disconnected. */
@@ -60,8 +62,11 @@ export function redisLimitsFor(valueBytesMax: number): RedisLimits {
     ),
     pipelineMax: clientLimits.clientPipelineMax,
     outputBytesMax: clientLimits.clientOutputBytesMax,
-    outputBytesTotalMax: clientLimits.clientOutputBytesTotalMax,
     requestBytesTotalMax: clientLimits.bodyBytesInFlightMax,
+    queuedBytesWeight: Math.max(
+      1,
+      Math.min(6, Math.round((6 * clientLimits.bodyBytesInFlightMax) / heapLimitBytes())),
+    ),
     readStallMs: clientLimits.clientReadStallMs,
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,

@@ -5,7 +5,9 @@
  */
 
 import { valueBytesOf } from '../../core/record/record-value.ts';
+import { sizeText } from '../../core/size-text.ts';
 import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
+import { clientLimits } from '../client-limits.ts';
 
 type FoundOutcome = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
@@ -52,13 +54,36 @@ export type Reply =
   | { readonly kind: 'several'; readonly replies: readonly Reply[] }
   /** A reply that was already encoded by the region to which the request was forwarded. */
   | { readonly kind: 'encoded'; readonly value: Uint8Array }
+  /** A large reply that was encoded for its client while it was built (memory/reply-builder.ts). `bytes` is the length of all chunks. */
+  | { readonly kind: 'chunks'; readonly chunks: readonly Uint8Array[]; readonly bytes: number }
+  | LazyReply
   /** Human-readable text; a bulk string in RESP2. */
   | { readonly kind: 'verbatim'; readonly text: string };
+
+/** The kinds of aggregate reply that can be built item by item. */
+export type ReplyShape = 'array' | 'set' | 'map' | 'pairs';
+
+/**
+ * An aggregate whose items are produced on demand, so that a large reply never exists as objects. Only a command's whole reply may be lazy.
+ * It reads the command's keys, so it must be consumed once, before the next command runs.
+ */
+export interface LazyReply {
+  readonly kind: 'lazy';
+  readonly shape: ReplyShape;
+  readonly elements: Iterable<unknown>;
+  /** Converts an element to one item, or to a pair for the shapes `map` and `pairs`. */
+  readonly itemsOf: (element: unknown) => Reply | readonly [Reply, Reply];
+  /** An estimate of the encoded size; 0 if it is small or unknown. */
+  readonly expectedBytes: number;
+}
 
 export type ErrorReply = Extract<Reply, { readonly kind: 'error' }>;
 
 /** The RESP version. */
 export type ProtocolVersion = 2 | 3;
+
+/** The encoded size of an empty bulk string. */
+export const itemBytesMin = 6;
 
 export const okReply: Reply = { kind: 'simple', text: 'OK' };
 export const nullReply: Reply = { kind: 'null' };
@@ -92,6 +117,12 @@ export function crossSlot(reason: string): CommandError {
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${reason}`);
 }
 
+/** The error for a reply of several elements that exceeds the size limit. */
+export function replyTooLarge(): CommandError {
+  const limit = sizeText(clientLimits.clientOutputBytesMax);
+  return new CommandError(`ERR the reply exceeds ${limit}; request fewer elements at once`);
+}
+
 export function errorReply(text: string): ErrorReply {
   return { kind: 'error', text };
 }
@@ -117,12 +148,40 @@ export function mapReply(fields: Readonly<Record<string, Reply>>): Reply {
   return { kind: 'map', entries: Object.entries(fields).map(([name, value]) => [textReply(name), value]) };
 }
 
+/** An aggregate reply. For the shapes `map` and `pairs`, the items alternate between names and values. */
+export function aggregateOf(shape: ReplyShape, items: readonly Reply[]): Reply {
+  if (shape === 'array' || shape === 'set') return { kind: shape, items };
+  const entries: (readonly [Reply, Reply])[] = [];
+  for (let at = 0; at < items.length; at += 2)
+    entries.push([items[at] ?? nullReply, items[at + 1] ?? nullReply]);
+  return { kind: shape, entries };
+}
+
+/** Produces all items of a lazy reply at once. Throws `CommandError` if several elements exceed the size limit. */
+export function wholeReplyOf({ shape, elements, itemsOf }: LazyReply): Reply {
+  const items: Reply[] = [];
+  let bytes = 0;
+  for (const element of elements) {
+    const [isFirst, made] = [items.length === 0, itemsOf(element)];
+    for (const item of 'kind' in made ? [made] : made) {
+      items.push(item);
+      bytes += replyBytesOf(item) + itemBytesMin;
+    }
+    if (!isFirst && bytes > clientLimits.clientOutputBytesMax) throw replyTooLarge();
+  }
+  return aggregateOf(shape, items);
+}
+
 /** The approximate memory that a reply uses until it is sent. */
 export function replyBytesOf(reply: Reply): number {
   switch (reply.kind) {
     case 'bulk':
     case 'encoded':
       return reply.value.length;
+    case 'chunks':
+      return reply.bytes;
+    case 'lazy':
+      return reply.expectedBytes;
     case 'found':
       return reply.record === undefined ? reply.version.value.length : valueBytesOf(reply.record);
     case 'several':

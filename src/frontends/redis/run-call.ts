@@ -1,14 +1,17 @@
 /** Executes the plan (`plan.ts`) of a command call. The call runs locally or in another region, either as one operation or split by key. */
 
-import type { MaybeParts } from '../../core/parts.ts';
+import { afterParts, isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
+import { isTickLong } from '../time-slices.ts';
 import { runKeyByKey, runPlainly } from './by-key.ts';
 import type { Call } from './command.ts';
 import { inElementParts } from './element-parts.ts';
 import { sendCall, sendCallAtOnce } from './home/sent-calls.ts';
 import type { KeyCell, Repeated } from './key-cell.ts';
+import { OperationMeter } from './memory/operation-meter.ts';
+import { chargedReply, meteredReply } from './memory/reply-builder.ts';
 import { Outbox } from './pubsub/outbox.ts';
 import { planOf, operationOn, type Plan, type OperationPlan } from './plan.ts';
-import { CommandError, integerReply, nullReply, type Reply } from './reply.ts';
+import { CommandError, integerReply, nullReply, okReply, type Reply } from './reply.ts';
 import type { Session } from './session.ts';
 import { KeyWanted } from './operation-cells.ts';
 import { changeInQueue, isBusy } from './operation-queues.ts';
@@ -19,10 +22,12 @@ import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
 /** Plans and runs a call. If `when` is `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
 export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {
   const plan = planOf(session, call, when);
+  const meter = new OperationMeter(session);
   const preparing = plan.kind === 'home' ? undefined : call.command.prepare?.(session, call.words);
   // Plan again after `prepare`: a fetched script may turn out to be read-only.
   return (
-    preparing?.then(() => follow(session, call, planOf(session, call, when))) ?? follow(session, call, plan)
+    preparing?.then(() => follow(session, call, planOf(session, call, when), meter)) ??
+    follow(session, call, plan, meter)
   );
 }
 
@@ -37,43 +42,89 @@ export async function runAmongOthers(session: Session, call: Call): Promise<Repl
   }
 }
 
-function follow(session: Session, call: Call, plan: Plan): Reply | Promise<Reply> {
+function follow(session: Session, call: Call, plan: Plan, meter: OperationMeter): Reply | Promise<Reply> {
   const { command, words } = call;
   switch (plan.kind) {
     case 'home':
       return (plan.mayWait ? sendCall : sendCallAtOnce)(session, plan.region, call);
     case 'run':
+      if (command.flags[0] === 'readonly' && command.run !== undefined)
+        return runListing(session, call, meter);
       return command.run?.(session, words) ?? runAlone(session, call);
     case 'wait':
-      return takeOrWait(session, plan.keys, plan.wants(words, plan.keys));
+      return takeOrWait(session, plan.keys, plan.wants(words, plan.keys), meter);
     case 'take':
-      return takeAtOnce(session, plan.wants(words, plan.keys));
+      return takeAtOnce(session, plan.wants(words, plan.keys), meter);
     case 'by key':
       return plan.way
-        ? runPlainly(session, call, plan.way)
+        ? runPlainly(session, call, plan.way, meter)
         : runKeyByKey(call, (one) => runAmongOthers(session, one));
     default: {
       const { keys } = plan;
-      return runPlanned(session, plan, (cell) => runOn(keys.length > 1 ? cell.firstOf(keys) : cell, call));
+      // The keys of `MGET` are read on demand, page by page.
+      const isLazy = command.byKey === 'list';
+      const declared = isLazy && keys.length > 1 ? { ...plan, keys: keys.slice(0, 1) } : plan;
+      const work: Repeated = (cell) => runOn(keys.length > 1 && !isLazy ? cell.firstOf(keys) : cell, call);
+      const isQuick = words.length <= quickWordsMax && command.flags.includes('fast');
+      return runPlanned(session, declared, isQuick ? work : paced(work, meter), meter);
     }
   }
 }
 
-/** Runs a call or a transaction as one operation. If `work` accesses an undeclared key, the operation restarts with that key added. */
-export function runPlanned(session: Session, plan: OperationPlan, work: Repeated): Promise<Reply> {
+/** A `fast` command with more arguments than this may be slow. */
+const quickWordsMax = 64;
+
+/** Makes a read wait for a time slice if the current tick is already long. Many clients may send slow reads at the same moment. */
+function paced(work: Repeated, meter: OperationMeter): Repeated {
+  return (cell) => (meter.isReading && meter.isLimited && isTickLong() ? afterPause(work, cell) : work(cell));
+}
+
+function* afterPause(work: Repeated, cell: KeyCell): Parts<Reply> {
+  yield;
+  const reply = work(cell);
+  return isInParts(reply) ? yield* reply : reply;
+}
+
+/** Runs a read-only command without keys, such as `KEYS`. Its size is known only afterwards, so a reply without memory is discarded. */
+function runListing(session: Session, { command, words }: Call, meter: OperationMeter): Promise<Reply> {
+  meter.isReading = true;
+  return meter.run(async () => chargedReply((await command.run?.(session, words)) ?? nullReply, meter));
+}
+
+/** Runs a call or a transaction as one operation, and again whenever it has been deferred for lack of memory. */
+export function runPlanned(
+  session: Session,
+  plan: OperationPlan,
+  work: Repeated,
+  meter = new OperationMeter(session),
+): Promise<Reply> {
+  const metered: Repeated = (cell) => meter.begin(cell, work);
+  return meter.run(() => runWithKeys(session, plan, metered, meter));
+}
+
+/** If `work` accesses an undeclared key, the operation restarts with that key added. */
+function runWithKeys(
+  session: Session,
+  plan: OperationPlan,
+  work: Repeated,
+  meter: OperationMeter,
+): Promise<Reply> {
   const { kind: way, keys, queue } = plan;
   const { server } = session;
-  if (queue !== undefined && (way === 'change' || isBusy(server, queue)))
-    return changeInQueue(session, queue, { keys, work });
-  const running = runOperation(server, [session], { way, keys, work });
+  const isQueued = queue !== undefined && (way === 'change' || isBusy(server, queue));
+  meter.isReading = !isQueued && (way === 'read' || way === 'plain read');
+  if (isQueued) return changeInQueue(session, queue, { keys, work });
+  const running = runOperation(server, [session], {
+    way,
+    keys,
+    work,
+    options: meter.isReading ? { memory: meter } : undefined,
+  });
   if (way === 'change' && keys.length > 0) return running;
   return running.catch((error: unknown) => {
     if (!(error instanceof KeyWanted)) throw error;
-    return runPlanned(
-      session,
-      operationOn(session, [...keys, error.key], way === 'change' ? way : 'read'),
-      work,
-    );
+    const wider = operationOn(session, [...keys, error.key], way === 'change' ? way : 'read');
+    return runWithKeys(session, wider, work, meter);
   });
 }
 
@@ -81,11 +132,22 @@ export function runPlanned(session: Session, plan: OperationPlan, work: Repeated
 export function runOn(cell: KeyCell, call: Call): MaybeParts<Reply> {
   const { command, words } = call;
   const { onKey, event, elements, script, anywhere, name } = command;
-  if (onKey !== undefined)
-    return elements ? inElementParts(cell, call, onKey) : cell.during(event, onKey, words);
+  const { meter } = cell.operation;
+  if (onKey !== undefined) {
+    if (elements !== undefined) return inElementParts(cell, call, onKey);
+    const reply = cell.during(event, onKey, words);
+    return isTiny(reply) ? reply : meteredReply(reply, meter);
+  }
   const work = script ?? anywhere;
   if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
-  return work(cell, words);
+  return afterParts(work(cell, words), (reply) =>
+    meter === undefined || isTiny(reply) ? reply : chargedReply(reply, meter),
+  );
+}
+
+/** Whether a reply takes less memory than its request did, so that it need not be charged. */
+function isTiny(reply: Reply): boolean {
+  return reply.kind === 'integer' || reply.kind === 'null' || reply === okReply;
 }
 
 /**

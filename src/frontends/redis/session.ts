@@ -18,6 +18,7 @@ import { isAllowed, type Access } from '../access/access.ts';
 import type { Permission } from '../access/permission.ts';
 import type { User, Users } from '../access/users.ts';
 import type { Store } from '../execute-operation.ts';
+import type { ReplyBudget } from '../memory/reply-budget.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 import type { CommandError, ProtocolVersion, Reply } from './reply.ts';
@@ -29,6 +30,7 @@ import { currentSpan } from './command-span.ts';
 import { SessionSubscriptions } from './pubsub/session-subscriptions.ts';
 import type { ScanPlaces } from './keys/scan-cursor.ts';
 import type { LastRead } from './last-read.ts';
+import type { MeteredRequest, OperationMeter } from './memory/operation-meter.ts';
 import type { EventShares } from './pubsub/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyFollowers } from './tracking/key-followers.ts';
@@ -70,6 +72,7 @@ export interface ServerView extends Store, KeyFollowers {
   readonly isTraced: boolean;
   readonly random: Random;
   readonly observer: Observer;
+  readonly replyBudget: ReplyBudget;
   readonly startedAtMs: number;
   readonly sessions: ReadonlySet<Session>;
   readonly figures: ServerFigures;
@@ -192,6 +195,10 @@ export class Session implements WaitingClient {
    * `READWRITE` sets this flag.
    */
   readsHome = false;
+  /** The request that was started last, while it runs. Its operations charge their memory to it. */
+  request: MeteredRequest | undefined = undefined;
+  /** The operations that are waiting for memory, or for an earlier operation that is. */
+  readonly deferred: OperationMeter[] = [];
   lastCommand = '';
   lastCommandAtMs: number;
   /** The smallest number of replicas that acknowledged any write of this connection since the last `WAIT`. */

@@ -36,7 +36,10 @@ export class SingleValues implements ClientRequests {
     const plain = this.#plainOf(reads, (read, prefix) => {
       const failed = (error: unknown): void =>
         read.onOutcome({ kind: 'unavailable', ...refusalOf(error), answered: 0, required: 0 });
-      void this.#read(requestOf(read), prefix).then((outcome) => read.onOutcome(outcome), failed);
+      void this.#read({ ...requestOf(read), memory: read.memory }, prefix).then(
+        (outcome) => read.onOutcome(outcome),
+        failed,
+      );
     });
     if (plain.length > 0) this.#node.requests.get(plain);
   }

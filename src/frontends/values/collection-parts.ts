@@ -20,7 +20,7 @@ type OfElements = Exclude<Collection, { readonly kind: 'stream' }>;
  * The maximum number of elements in a part. An import appends each part in one atomic update, which may write a B+tree page per element.
  */
 const partElementsMax = 5_000;
-const partBytesMax = 256 * 1024;
+export const partBytesMax = 256 * 1024;
 const elementsAtOnce = 256;
 
 /** Returns the part that begins at position `start`, which must be within the collection. */

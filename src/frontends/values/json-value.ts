@@ -24,6 +24,8 @@ export interface ShownValue extends StoredValue, ShownForm {}
 /** A value returned by a read. `json` is set if the value is a large collection that the read has already converted to JSON. */
 export interface ReadValue extends StoredValue {
   readonly json?: Uint8Array | undefined;
+  /** Set if `value` is known to be a valid collection that the client wants in its stored form. It then need not be decoded. */
+  readonly isCollection?: true;
 }
 
 /** Chooses the HTTP representation for a content type and `Accept` header. Assumes that the value's bytes are valid for the type. */
@@ -39,7 +41,11 @@ export function shownFormOf(contentType: string, accept = ''): ShownForm {
  * Converts a value for an HTTP response. A collection becomes JSON, unless `accept` names its stored content type. Other values are
  * unchanged.
  */
-export function shownValueOf({ value, contentType, json: made }: ReadValue, accept = ''): ShownValue {
+export function shownValueOf(
+  { value, contentType, json: made, isCollection }: ReadValue,
+  accept = '',
+): ShownValue {
+  if (isCollection === true) return { value, contentType, isCollection, isJson: false };
   if (made !== undefined) {
     return { value: made, contentType: 'application/json', isCollection: true, isJson: true };
   }

@@ -1,102 +1,167 @@
-/** Assembles large collections into one value, for HTTP reads and exports. */
-
-import { setImmediate as nextTurn } from 'node:timers/promises';
+/** Assembles large collections into one value, for HTTP reads. They are converted part by part, from one version, within a reservation. */
 
 import { StoreError } from '../../core/errors.ts';
-import type { Version } from '../../core/record/record.ts';
+import { storedBytes } from '../../core/pages/tree-value.ts';
 import { sizeText } from '../../core/size-text.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 import { restIsAway, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { clientLimits } from '../client-limits.ts';
-import { decodeCollection, encodeCollection, kinds } from './collection-codec.ts';
-import { partFrom } from './collection-parts.ts';
+import type { ReadMeter } from '../memory/metered-read.ts';
+import { nextSlice } from '../time-slices.ts';
+import { decodeCollection, encodeCollection, type Collection } from './collection-codec.ts';
+import { partFrom, type CollectionPart } from './collection-parts.ts';
 import { expiringHashOf } from './field-expiry.ts';
 import { jsonOf, shownFormOf, type ReadValue } from './json-value.ts';
 import { longValueOf } from './key-value.ts';
+import { bytesOf, numberText } from './text-codec.ts';
 
 const { clientOutputBytesMax: bytesMax } = clientLimits;
-
-/**
- * Returns a stored version's whole value, serialised as a single buffer. Throws `VALUE_TOO_LARGE` if the value exceeds the client output
- * limit, and `QUORUM_NOT_MET` if a page of a large collection cannot be fetched.
- */
-async function wholeValueOf(
-  { version: { value, contentType } }: { readonly version: Pick<Version, 'value' | 'contentType'> },
-  pages: TreePages | undefined,
-): Promise<Uint8Array> {
-  if (pages === undefined) return value;
-  const { trees } = pages;
-  // Use the page count to refuse an oversized value before its pages are loaded.
-  const pagesIn = trees.reduce((sum, tree) => sum + tree.pages, 0);
-  if (pagesIn * pageBytesMin > bytesMax) throw tooLong();
-  const read = await withPages(pages, () => {
-    const whole = longValueOf({ trees, contentType });
-    return whole.kind === 'string' ? value : encodeCollection(whole, bytesMax).value;
-  });
-  if (read !== undefined) return read.result;
-  throw outOfReach();
-}
+/** Lower bound on the bytes of element data in a page, used to estimate a collection's size. */
+const pageBytesMin = 256;
+/** The heap that an element takes while a whole collection is encoded at once. */
+const elementHeapBytes = 256;
+const scoreBytes = 8;
 
 /** The result of a read, with a value that is complete and can be sent to a client. */
 export type ShownRead =
   | Exclude<ReadOutcome, { readonly kind: 'found' }>
-  | (Extract<ReadOutcome, { readonly kind: 'found' }> & { readonly version: Pick<ReadValue, 'json'> });
+  | (Extract<ReadOutcome, { readonly kind: 'found' }> & {
+      readonly version: Pick<ReadValue, 'json' | 'isCollection'>;
+    });
+
+export interface WholeValueOptions {
+  /** The request's `Accept` header. */
+  readonly accept: string | undefined;
+  /** JSON omits the hash fields that have expired by this time. */
+  readonly nowMs: number;
+  readonly meter: ReadMeter;
+}
 
 /**
- * If a read found a large collection, loads it in full, in the format that the `Accept` header requests. The JSON format omits hash fields
- * that have expired by `nowMs`. Throws like `wholeValueOf`.
+ * If a read found a large collection, loads it in full, in the format that the `Accept` header requests. Throws `VALUE_TOO_LARGE` if the
+ * value exceeds the client output limit, and `QUORUM_NOT_MET` if a page cannot be fetched.
  */
 export async function withWholeValue(
   node: Pick<NodeApi, 'pagesOf'>,
   outcome: ReadOutcome,
-  accept: string | undefined,
-  nowMs = 0,
+  { accept, nowMs, meter }: WholeValueOptions,
 ): Promise<ShownRead> {
   if (outcome.kind !== 'found') return outcome;
-  const { dot, tombstone, contentType, expiresAtMs, checksum, value } = outcome.version;
-  const shown = { dot, tombstone, contentType, expiresAtMs, checksum };
-  if (outcome.version.isTree !== true) {
-    const hash = shownFormOf(contentType, accept).isJson ? expiringHashOf(outcome.version) : undefined;
+  const { dot, tombstone, contentType, expiresAtMs, checksum, value, isTree } = outcome.version;
+  const shown = { dot, tombstone, contentType, expiresAtMs, checksum, value };
+  const { isJson } = shownFormOf(contentType, accept);
+  const pages = isTree === true ? node.pagesOf(outcome) : undefined;
+  if (pages === undefined) {
+    meter.require(value.length);
+    const hash = isJson ? expiringHashOf(outcome.version) : undefined;
     if (hash === undefined) return outcome;
-    return { ...outcome, version: { ...shown, value, json: Buffer.from(jsonOf(hash.hideExpired(nowMs))) } };
+    return { ...outcome, version: { ...shown, json: Buffer.from(jsonOf(hash.hideExpired(nowMs))) } };
   }
-  const pages = node.pagesOf(outcome);
-  // A stream's JSON is a nested object, so it cannot be concatenated from parts.
-  const isList = shownFormOf(contentType, accept).isJson && kinds.get(contentType) !== 'stream';
-  if (pages === undefined || !isList) {
-    return { ...outcome, version: { ...shown, value: await wholeValueOf(outcome, pages) } };
-  }
-  return { ...outcome, version: { ...shown, value, json: await jsonInParts(pages, contentType, nowMs) } };
+  const reader = new PartReader(pages, contentType, meter);
+  if (isJson) return { ...outcome, version: { ...shown, json: await jsonInParts(reader, nowMs) } };
+  return { ...outcome, version: { ...shown, value: await storedInParts(reader), isCollection: true } };
 }
 
-/**
- * Builds a large collection's JSON a few thousand elements at a time. Yields to the event loop between batches, because converting the
- * whole collection can take seconds.
- */
-async function jsonInParts(pages: TreePages, contentType: string, nowMs: number): Promise<Uint8Array> {
-  const texts: string[] = [];
-  let bytes = 0;
-  for (let start = 0; ; await nextTurn()) {
-    const read = await withPages(pages, () => {
-      const value = longValueOf({ trees: pages.trees, contentType });
-      return value.kind === 'string' ? undefined : { ...partFrom(value, start), size: value.size };
+/** Reads one version of a large collection, and charges what is built from it. */
+class PartReader {
+  readonly #pages: TreePages;
+  readonly #contentType: string;
+  readonly #meter: ReadMeter;
+  /** The estimated size of the collection's elements. */
+  readonly expectedBytes: number;
+  #bytes = 0;
+
+  constructor(pages: TreePages, contentType: string, meter: ReadMeter) {
+    this.#pages = pages;
+    this.#contentType = contentType;
+    this.#meter = meter;
+    const count = pages.trees[0]?.pages ?? 0;
+    // Use the page count to refuse an oversized value before its pages are loaded.
+    if (count * pageBytesMin > bytesMax) throw tooLong();
+    this.expectedBytes = Math.min(storedBytes(count), bytesMax);
+    this.require(2 * this.expectedBytes);
+  }
+
+  require(bytes: number, growing?: 'growing'): void {
+    this.#meter.require(bytes, growing);
+  }
+
+  /** Charges one more piece of the reply. It counts twice, because the pieces are joined at the end. */
+  charge(piece: Uint8Array): Uint8Array {
+    this.#bytes += piece.length;
+    this.require(2 * this.#bytes, 'growing');
+    return piece;
+  }
+
+  /** Runs `read` on the collection, loading the pages that it needs. */
+  async read<Result>(read: (collection: Collection) => Result): Promise<Result> {
+    const pages = this.#pages;
+    const done = await withPages(this.#meter.loading(pages), () => {
+      const value = longValueOf({ trees: pages.trees, contentType: this.#contentType });
+      return value.kind === 'string' ? undefined : { result: read(value) };
     });
-    if (read?.result === undefined) throw outOfReach();
-    const { result: part } = read;
-    bytes += part.value.length;
-    if (bytes > bytesMax) throw tooLong();
+    if (done?.result === undefined) throw outOfReach();
+    return done.result.result;
+  }
+
+  /** Yields the parts in order, each in its own time slice. */
+  async *parts(): AsyncGenerator<CollectionPart> {
+    let bytes = 0;
+    for (let start = 0; ;) {
+      await nextSlice();
+      const { part, size } = await this.read((whole) => ({ part: partFrom(whole, start), size: whole.size }));
+      bytes += part.value.length;
+      if (bytes > bytesMax) throw tooLong();
+      yield part;
+      start = part.end;
+      if (start >= size) return;
+    }
+  }
+}
+
+async function jsonInParts(reader: PartReader, nowMs: number): Promise<Uint8Array> {
+  const pieces: Uint8Array[] = [];
+  let ending: string | undefined;
+  for await (const part of reader.parts()) {
     const collection = decodeCollection(part);
     if (collection?.kind === 'hash') collection.hideExpired(nowMs);
     const text = collection === undefined ? '[]' : jsonOf(collection);
-    if (text.length > 2) texts.push(text.slice(1, -1));
-    start = part.end;
-    if (start >= part.size) return Buffer.from(`${text.charAt(0)}${texts.join()}${text.slice(-1)}`);
+    // A stream's entries are the first field of an object. The first part has the other fields.
+    const isStream = collection?.kind === 'stream';
+    const [start, end] = isStream
+      ? [text.indexOf('[') + 1, text.indexOf('],"last_id":')]
+      : [1, text.length - 1];
+    if (ending === undefined) pieces.push(Buffer.from(text.slice(0, start)));
+    ending ??= text.slice(end);
+    if (end > start)
+      pieces.push(reader.charge(Buffer.from((pieces.length > 1 ? ',' : '') + text.slice(start, end))));
   }
+  return Buffer.concat([...pieces, Buffer.from(ending ?? '')]);
 }
 
-/** Lower bound on the bytes of element data in a page, used to estimate a collection's size. */
-const pageBytesMin = 256;
+/** Encodes the collection in the format of collection-codec.ts. */
+async function storedInParts(reader: PartReader): Promise<Uint8Array> {
+  const { kind, size, isJoinable } = await reader.read((whole) => ({
+    kind: whole.kind,
+    size: whole.size,
+    isJoinable: whole.kind !== 'stream' && !(whole.kind === 'hash' && whole.hasExpiries),
+  }));
+  if (!isJoinable) {
+    reader.require(2 * reader.expectedBytes + size * elementHeapBytes);
+    await nextSlice();
+    return await reader.read((whole) => encodeCollection(whole, bytesMax).value);
+  }
+  const [entries, scores]: [Uint8Array[], Uint8Array[]] = [[], []];
+  let format: Uint8Array = new Uint8Array(0);
+  for await (const { value, start, end } of reader.parts()) {
+    const scoresAt = reader.charge(value).length - (kind === 'zset' ? scoreBytes * (end - start) : 0);
+    format = value.subarray(0, 1);
+    entries.push(value.subarray(1 + numberText(end - start).length, scoresAt));
+    scores.push(value.subarray(scoresAt));
+  }
+  return Buffer.concat([format, bytesOf(numberText(size)), ...entries, ...scores]);
+}
 
 /** Creates the retryable error for a page that cannot be fetched. */
 export function outOfReach(): StoreError {

@@ -11,7 +11,6 @@ import type { CommandsByHttp } from '../../calls-by-http.ts';
 import { decodeBase64 } from '../../values/json-key.ts';
 import { checkedInput } from '../checked-input.ts';
 import { parseCommands, type ArgumentForm } from './command-arguments.ts';
-import { clientsNotReading } from '../kv/key-replies.ts';
 import {
   arrayJson,
   bytesOfJson,
@@ -51,14 +50,14 @@ export function commandsRoutes(
 ): readonly Route[] {
   const running = routeWithCommands('POST /commands', described, bodyBytesMax, async ({ body, reply }) => {
     const { commands, together: areTogether = false } = checkedInput(checked, body);
-    if (!reply.mayQueue(0)) throw new StoreError(clientsNotReading.code, clientsNotReading.message);
     const calls = (await parseCommands(commands, argumentForm)).map((command, at) => {
       if (typeof command === 'string') throw badRequest(`commands.${at}: ${command}`);
       return command;
     });
     // Do not run the commands after the client's deadline, since it may already have retried through another node.
     if (wallNow() > (reply.waitsUntilMs ?? Infinity)) throw new StoreError(tooLate.code, tooLate.message);
-    const replies = await redis.run({ calls, areTogether, user: reply.user, address: reply.remoteAddress });
+    const { user, remoteAddress: address, reservation } = reply;
+    const replies = await redis.run({ calls, areTogether, user, address, reservation });
     return { type: jsonType, body: await bytesOfJson(fieldJson('replies', arrayJson(eachReply(replies)))) };
   });
   return [running, route('GET /commands', 'user', () => json({ commands: redis.commands }))];

@@ -15,13 +15,12 @@
 
 import * as z from 'zod';
 
-import { badRequest, StoreError } from '../../../core/errors.ts';
+import { badRequest } from '../../../core/errors.ts';
 import type { CallsByHttp, CommandsByHttp } from '../../calls-by-http.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import { parseCommands, type ArgumentForm, type ParsedCommand } from './command-arguments.ts';
 import { percentDecode } from '../kv/key-path.ts';
-import { clientsNotReading } from '../kv/key-replies.ts';
 import type { MessageStreams, StreamForm } from '../pubsub-routes.ts';
 import { mayBeForged } from '../access/cross-origin-guard.ts';
 import {
@@ -54,9 +53,16 @@ export function redisRoutes(redis: CommandsByHttp, streams: MessageStreams): rea
     calls: readonly Words[],
     options: Partial<Pick<CallsByHttp, 'areTogether' | 'isReadOnly'>> = {},
   ): Promise<Results> => {
-    if (!reply.mayQueue(0)) throw new StoreError(clientsNotReading.code, clientsNotReading.message);
-    const { user, remoteAddress: address, requestHeaders } = reply;
-    const replies = await redis.run({ calls, areTogether: false, user, address, client: 'REST', ...options });
+    const { user, remoteAddress: address, requestHeaders, reservation } = reply;
+    const replies = await redis.run({
+      calls,
+      areTogether: false,
+      user,
+      address,
+      client: 'REST',
+      reservation,
+      ...options,
+    });
     return new Results(replies, requestHeaders['upstash-encoding'] === 'base64' ? base64Json : textJson);
   };
   const inPath = async ({ path, query, body, reply }: InPath): Promise<Answer> => {

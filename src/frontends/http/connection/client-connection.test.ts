@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { clientLimits } from '../../client-limits.ts';
 import type { WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
 import { found, holdReads, stored } from '../../../../test/support/frontends/held-operations.ts';
+import { budgetOf } from '../../../../test/support/frontends/reply-budgets.ts';
 import {
   nothingLeft,
   until,
@@ -218,41 +220,55 @@ test('a slow reader at the byte cap is served to the end', async (t) => {
   await nothingLeft(harness);
 });
 
-test('unread replies fill a shared budget, past which a read is refused', async (t) => {
-  const valueBytes = 8 << 20;
+/** Starts a frontend whose budget is filled by one client that does not read. Every key except `small` has a large value. */
+async function withFullBudget(t: TestContext, limits: { readonly readStallMs: number }) {
+  const valueBytes = 16 << 20;
+  const replyBudget = budgetOf(1.5 * valueBytes);
   const harness = await startHarness(t, {
     valueBytesMax: valueBytes,
-    limits: { outputBytesTotalMax: 2 * valueBytes + 1_500, stallMs: 60_000 },
+    replyBudget,
+    limits: { ...limits, stallMs: 60_000 },
   });
   const value = new Uint8Array(valueBytes);
-  harness.node.read = async () => found(value);
-  // The kernel takes some of the first values. Each client asks until one of its values is stuck.
-  for (let clients = 0; clients < 2; clients++) {
-    const client = await harness.connect();
-    client.socket.pause();
-    client.send(gets(1));
-    await until(() => harness.frontend.load.outputBytes > clients * valueBytes);
-  }
-  const refused = await harness.request('GET', '/kv/a');
-  assert.equal(refused.status, 503);
-  assert.match(refused.body.toString(), /OVERLOADED/);
-  assert.equal(harness.node.gets.length, 2, 'nothing is fetched for a client that cannot get it');
-  assert.equal((await harness.request('PUT', '/kv/a', { body: 'x' })).status, 204);
-});
-
-test('a value that no longer fits the common budget is not queued', async (t) => {
-  const valueBytes = 8 << 20;
-  const harness = await startHarness(t, {
-    valueBytesMax: valueBytes,
-    limits: { outputBytesTotalMax: 1.5 * valueBytes },
-  });
-  harness.node.read = async () => found(new Uint8Array(valueBytes));
+  harness.node.read = async ({ key }) =>
+    found(Buffer.from(key).toString() === 'small' ? 'x'.repeat(60_000) : value);
   const client = await harness.connect();
   client.socket.pause();
   client.send(gets(1));
-  await until(() => harness.frontend.load.outputBytes > valueBytes);
-  assert.equal((await harness.request('GET', '/kv/a')).status, 503);
-  assert.equal(harness.node.gets.length, 2);
+  await until(() => replyBudget.reservedBytes >= valueBytes);
+  return { harness, replyBudget, client, valueBytes };
+}
+
+test('a large read waits while unread replies fill the budget; small reads and writes do not', async (t) => {
+  const { harness, replyBudget, client, valueBytes } = await withFullBudget(t, { readStallMs: 60_000 });
+  const waiting = harness.request('GET', '/kv/a');
+  await until(() => replyBudget.waiting === 1);
+  assert.equal((await harness.request('GET', '/kv/small')).status, 200);
+  assert.equal((await harness.request('PUT', '/kv/a', { body: 'x' })).status, 204);
+  client.socket.resume();
+  assert.equal((await waiting).body.length, valueBytes);
+  await until(() => replyBudget.reservedBytes === 0);
+});
+
+test('a read that waits for memory is refused at its timeout', async (t) => {
+  const { harness, replyBudget } = await withFullBudget(t, { readStallMs: 60_000 });
+  const refused = await harness.request('GET', '/kv/a?timeout=50');
+  assert.equal(refused.status, 503);
+  assert.match(
+    refused.body.toString(),
+    /no memory for a large reply[^]*OVERLOADED|OVERLOADED[^]*no memory for a large reply/,
+  );
+  assert.equal(replyBudget.waiting, 0);
+});
+
+test('a client that holds memory and reads nothing is disconnected early, but only if another request waits', async (t) => {
+  const { harness, valueBytes } = await withFullBudget(t, { readStallMs: 20 });
+  await sleep(100);
+  assert.equal(harness.counts.get('http.disconnected.not_reading'), undefined);
+  const client = await harness.connect();
+  client.send(gets(1));
+  await until(() => harness.counts.has('http.disconnected.not_reading'));
+  assert.equal((await client.reply()).body.length, valueBytes);
 });
 
 test('a client that reads nothing of a reply is disconnected after a while', async (t) => {

@@ -14,6 +14,9 @@
 import type { Socket } from 'node:net';
 import { StoreError } from '../../../core/errors.ts';
 import type { Observer } from '../../../ports/observer.ts';
+import { clientLimits } from '../../client-limits.ts';
+import type { ReplyBudget } from '../../memory/reply-budget.ts';
+import { ReplyAccount } from '../../memory/reservation.ts';
 import type { PendingBody } from './body-reader.ts';
 import type { ClientReply, ReplyConnection } from './client-reply.ts';
 import { refuseUndone, renderError, type ErrorReply } from './error-reply.ts';
@@ -27,7 +30,6 @@ export interface PipelineLimits {
   /** Maximum held (queued) requests per connection. */
   readonly heldMax: number;
   readonly outputBytesMax: number;
-  readonly outputBytesTotalMax: number;
   /** Maximum running and held requests across all connections. */
   readonly requestsMax: number;
   /** Maximum size of a reply body. */
@@ -41,6 +43,7 @@ export interface PipelineLimits {
 export interface ConnectionContext {
   readonly limits: PipelineLimits;
   readonly load: FrontendLoad;
+  readonly replyBudget: ReplyBudget;
   readonly observer: Observer;
   readonly notes: NotedReplies;
   /** Whether the node's admission queue is so long that a connection should run only one request at a time. */
@@ -52,7 +55,45 @@ export interface ConnectionContext {
 /** The estimated memory of a queued reply, excluding its body: the headers and a few objects. */
 export const replyOverheadBytes = 1_024;
 
+const { replyUncountedBytesMax, replySmallBytesMax } = clientLimits;
+
+/**
+ * Times a client that holds reply memory and reads nothing. It has `stallMs`, like any client, but only `readStallMs` while other requests
+ * are waiting for memory.
+ */
+export class ReadStall {
+  readonly #socket: Socket;
+  readonly #context: Pick<ConnectionContext, 'limits' | 'replyBudget'>;
+  #stalledMs = 0;
+
+  constructor(socket: Socket, context: Pick<ConnectionContext, 'limits' | 'replyBudget'>) {
+    this.#socket = socket;
+    this.#context = context;
+  }
+
+  /** Starts timing, when a large reply is written. */
+  watch(): void {
+    this.#stalledMs = 0;
+    this.#socket.setTimeout(this.#periodMs);
+  }
+
+  get #periodMs(): number {
+    return Math.min(this.#context.limits.readStallMs, this.#context.limits.stallMs);
+  }
+
+  /** Called when the socket times out. Restarts the timeout if the client has time left. */
+  isTooLong(): boolean {
+    const { limits, replyBudget } = this.#context;
+    this.#stalledMs += this.#socket.timeout ?? 0;
+    if (replyBudget.waiting > 0 || this.#stalledMs >= limits.stallMs) return true;
+    this.#socket.setTimeout(this.#periodMs);
+    return false;
+  }
+}
+
 export class ClientConnection implements ReplyConnection {
+  readonly account: ReplyAccount;
+  readonly #stall: ReadStall;
   readonly #socket: Socket;
   readonly #context: ConnectionContext;
   #held: ClientReply[] = [];
@@ -73,6 +114,8 @@ export class ClientConnection implements ReplyConnection {
   constructor(socket: Socket, context: ConnectionContext) {
     this.#socket = socket;
     this.#context = context;
+    this.account = new ReplyAccount(context.replyBudget);
+    this.#stall = new ReadStall(socket, context);
     // The parser resumes the socket when a message ends or the output drains. Pause it again while requests are held.
     socket.on('resume', () => {
       if (this.#paused) socket.pause();
@@ -113,18 +156,15 @@ export class ClientConnection implements ReplyConnection {
     this.#updateReading();
   }
 
-  /** Whether another `bodyBytes` bytes fit in the output budget shared by all connections. */
-  mayQueue(bodyBytes: number): boolean {
-    const { limits, load } = this.#context;
-    return load.outputBytes + bodyBytes <= limits.outputBytesTotalMax;
-  }
-
   /** Called just before a handler writes a reply with a body of `bodyBytes` bytes to the socket. */
   answering(reply: ClientReply, bodyBytes: number): void {
     if (this.#gone || reply.phase !== 'running') return;
     reply.phase = 'answered';
     this.#context.notes.note(reply, performance.now() - reply.beganAtMs, reply.failure);
     reply.queuedBytes = bodyBytes + replyOverheadBytes;
+    if (bodyBytes > replyUncountedBytesMax || reply.reserved !== undefined)
+      reply.reservation.resize(bodyBytes);
+    if (bodyBytes > replySmallBytesMax) this.#stall.watch();
     this.#running--;
     this.#writing = false;
     this.#answered++;
@@ -137,6 +177,7 @@ export class ClientConnection implements ReplyConnection {
   closed(reply: ClientReply): void {
     if (this.#gone) return;
     const { load } = this.#context;
+    reply.reserved?.release();
     if (reply.phase === 'answered') {
       this.#answered--;
       this.#queuedBytes -= reply.queuedBytes;
@@ -148,6 +189,9 @@ export class ClientConnection implements ReplyConnection {
       }
       load.requests--;
     }
+    // The next request gets the usual timeout. `node:http` replaces it if the connection is idle.
+    if (reply.queuedBytes > replySmallBytesMax && this.account.bytes === 0 && this.idleSinceMs === undefined)
+      this.#socket.setTimeout(this.#context.limits.stallMs);
     reply.phase = 'closed';
     this.pump();
   }
@@ -194,6 +238,8 @@ export class ClientConnection implements ReplyConnection {
   timedOut(): void {
     if (this.#body?.complete === false) {
       this.fail({ code: 'REQUEST_TIMEOUT', message: 'the body did not arrive in time' });
+    } else if (this.#answered > 0 && this.account.bytes > 0 && this.#socket.writableLength > 0) {
+      if (this.#stalled || this.#stall.isTooLong()) this.#disconnect('not_reading');
     } else if (this.#running > 0) {
       // The client is waiting for this node's reply, so restart the timeout.
       this.#socket.setTimeout(this.#context.limits.stallMs);
@@ -257,6 +303,7 @@ export class ClientConnection implements ReplyConnection {
   #settle(): void {
     const { load } = this.#context;
     this.#gone = true;
+    this.account.close();
     load.requests -= this.#running + this.#held.length;
     load.outputBytes -= this.#queuedBytes;
     this.#held = [];

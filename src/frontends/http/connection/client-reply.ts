@@ -6,9 +6,11 @@
  */
 
 import type { IncomingMessage, OutgoingHttpHeader } from 'node:http';
+import { assert } from '../../../core/errors.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
+import { Reservation, type ReplyAccount, type ReplyTurn } from '../../memory/reservation.ts';
 import { admitBody, BodyReader, type PendingBody } from './body-reader.ts';
 import { renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyExchange, FrontendLoad, BodyLimits } from '../kv/key-exchange.ts';
@@ -27,8 +29,7 @@ export interface ReplyConnection {
   readonly failed: boolean;
   readonly stopping: boolean;
   readonly lingerMs: number;
-  /** Whether another `bodyBytes` bytes fit in the output budget shared by all connections. */
-  mayQueue(bodyBytes: number): boolean;
+  readonly account: ReplyAccount;
   /** Registers the body being received, so that it can be aborted if the client sends invalid data or stalls. */
   receiving(body: PendingBody | undefined): void;
   /** Called just before a reply with a body of `bodyBytes` bytes is written to the socket. */
@@ -41,11 +42,13 @@ export interface ReplyConnection {
   abandon(): void;
 }
 
-export class ClientReply extends ServerResponse<IncomingMessage> implements KeyExchange {
+export class ClientReply extends ServerResponse<IncomingMessage> implements KeyExchange, ReplyTurn {
   clientConnection: ReplyConnection | undefined = undefined;
   phase: ReplyPhase = 'held';
   /** The bytes charged to the connection's output limit while this reply is in the `answered` phase. */
   queuedBytes = 0;
+  /** The reply's reservation, once it has needed one. */
+  reserved: Reservation | undefined = undefined;
   /** Whether the client is waiting for `100 Continue` before it sends the body. */
   awaitsContinue = false;
   /** Whether the request has an unsupported `Expect` header. */
@@ -95,8 +98,20 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
     return new BodyReader(this.req, this, load, bodyLimits);
   }
 
-  mayQueue(bodyBytes: number): boolean {
-    return this.clientConnection?.mayQueue(bodyBytes) ?? true;
+  get reservation(): Reservation {
+    const account = this.clientConnection?.account;
+    assert(account !== undefined, 'expected a connection before a request runs');
+    return (this.reserved ??= new Reservation(account, this));
+  }
+
+  /** `node:http` assigns the socket to a pipelined reply once the earlier replies have been flushed. */
+  get isInTurn(): boolean {
+    return this.socket !== null;
+  }
+
+  whenInTurn(callback: () => void): void {
+    if (this.isInTurn) callback();
+    else this.once('socket', () => callback());
   }
 
   /**

@@ -8,13 +8,15 @@
 import { badRequest } from '../../../core/errors.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import { clientLimits } from '../../client-limits.ts';
+import type { ReplyBudget } from '../../memory/reply-budget.ts';
+import { ReplyAccount } from '../../memory/reservation.ts';
 import type { ClientReply } from './client-reply.ts';
 import { heapCosts, type HeapBudget } from './heap-budget.ts';
 
 /** The maximum time between writes. Proxies and clients may close a stream that has been idle for 30 seconds. */
 const silenceMsMax = 15_000;
 
-/** When all streams together exceed the output budget, any stream with more than this many unsent bytes is disconnected. */
+/** While the reply budget is overdrawn, any stream with more than this many unsent bytes is disconnected. */
 const modestBytes = 64 * 1024;
 
 /** The subscriptions of a stream. */
@@ -37,10 +39,12 @@ export class EventStreams {
   readonly #observer: Observer;
   readonly #budget: HeapBudget;
   readonly #open = new Map<ClientReply, OpenStream>();
-  #unsentBytes = 0;
+  /** Charged for the unsent events of all streams. */
+  readonly #account: ReplyAccount;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(observer: Observer, budget: HeapBudget) {
+  constructor(observer: Observer, budget: HeapBudget, replyBudget: ReplyBudget) {
+    this.#account = new ReplyAccount(replyBudget);
     this.#observer = observer;
     this.#budget = budget;
   }
@@ -72,7 +76,7 @@ export class EventStreams {
     this.#open.set(reply, { sentAtMs: 0, unsentBytes: 0 });
     // Listen on the socket too. A pipelined reply emits no `close` event if it is still waiting for its turn on the socket.
     socket.once('end', leave).once('close', close);
-    reply.once('close', close);
+    reply.once('close', close).on('drain', () => this.#countUnsent(reply));
     // Mark the request as answered, so that the open stream does not block other requests.
     reply.clientConnection?.answering(reply, 0);
     const type = 'text/event-stream; charset=utf-8';
@@ -86,7 +90,7 @@ export class EventStreams {
   send(reply: ClientReply, events: string | Uint8Array): void {
     const stream = this.#open.get(reply);
     if (stream === undefined || reply.destroyed || reply.writableEnded) return;
-    const isFull = this.#unsentBytes > clientLimits.clientOutputBytesTotalMax;
+    const isFull = this.#account.budget.isOverdrawn;
     if (reply.writableLength > (isFull ? modestBytes : clientLimits.clientOutputBytesMax)) {
       this.#observer.count('http.disconnected.messages_not_read');
       reply.req.socket.destroy();
@@ -94,9 +98,15 @@ export class EventStreams {
     }
     // A `Buffer` keeps queued bytes outside the heap.
     reply.write(typeof events === 'string' ? Buffer.from(events) : events);
-    this.#unsentBytes += reply.writableLength - stream.unsentBytes;
-    stream.unsentBytes = reply.writableLength;
+    this.#countUnsent(reply);
     stream.sentAtMs = Date.now();
+  }
+
+  #countUnsent(reply: ClientReply): void {
+    const stream = this.#open.get(reply);
+    if (stream === undefined) return;
+    this.#account.add(0, reply.writableLength - stream.unsentBytes);
+    stream.unsentBytes = reply.writableLength;
   }
 
   /** Closes all streams when the node stops. */
@@ -106,7 +116,7 @@ export class EventStreams {
 
   /** Unregisters a stream. Returns false if it was already unregistered. */
   #forget(reply: ClientReply): boolean {
-    this.#unsentBytes -= this.#open.get(reply)?.unsentBytes ?? 0;
+    this.#account.add(0, -(this.#open.get(reply)?.unsentBytes ?? 0));
     if (!this.#open.delete(reply)) return false;
     if (this.#open.size === 0) {
       clearInterval(this.#timer);

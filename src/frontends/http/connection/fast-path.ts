@@ -16,7 +16,8 @@ import { assert } from '../../../core/errors.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type { User } from '../../access/users.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
+import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
+import { ReadStall, replyOverheadBytes, type ConnectionContext } from './client-connection.ts';
 import { refuseUndone, renderError, type ErrorReply } from './error-reply.ts';
 import type { IncomingBody, KeyExchange } from '../kv/key-exchange.ts';
 import { waitsUntilMsOf } from '../kv/key-headers.ts';
@@ -24,7 +25,7 @@ import { STATUS_CODES } from './node-http.ts';
 import { PlainRequestReader, type PlainRequest } from './fast-path-request.ts';
 
 export interface PlainLaneOptions {
-  readonly context: Pick<ConnectionContext, 'limits' | 'load' | 'observer' | 'notes'>;
+  readonly context: Pick<ConnectionContext, 'limits' | 'load' | 'observer' | 'notes' | 'replyBudget'>;
   readonly bodyBytesMax: number;
   readonly bodyBytesInFlightMax: number;
   readonly keepAliveMs: number;
@@ -35,6 +36,8 @@ export interface PlainLaneOptions {
 }
 
 export class PlainLane {
+  readonly account: ReplyAccount;
+  readonly #stall: ReadStall;
   readonly #socket: Socket;
   readonly #options: PlainLaneOptions;
   readonly #reader = new PlainRequestReader();
@@ -54,6 +57,8 @@ export class PlainLane {
   constructor(socket: Socket, options: PlainLaneOptions) {
     this.#socket = socket;
     this.#options = options;
+    this.account = new ReplyAccount(options.context.replyBudget);
+    this.#stall = new ReadStall(socket, options.context);
     const keepAliveSeconds = Math.floor(options.keepAliveMs / 1_000);
     this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${keepAliveSeconds}\r\n`;
     socket.setNoDelay(true);
@@ -85,11 +90,6 @@ export class PlainLane {
     return this.#exchange === exchange && !this.#ended;
   }
 
-  mayQueue(bodyBytes: number): boolean {
-    const { load, limits: pipeline } = this.#options.context;
-    return load.outputBytes + bodyBytes <= pipeline.outputBytesTotalMax;
-  }
-
   /** Sends the reply, which may be an error. Does nothing unless `exchange` is the running request. */
   answer(
     exchange: PlainExchange,
@@ -103,15 +103,20 @@ export class PlainLane {
     const closes = load.stopping || this.#ended;
     this.#write(headOf(status, headers, closes ? closing : this.#keepAlive), body);
     this.#usedAtMs = dateSecond * 1_000;
-    if (this.#socket.writableLength === 0) return this.#replied(closes);
+    if (this.#socket.writableLength === 0) {
+      exchange.reserved?.release();
+      return this.#replied(closes);
+    }
     this.#flushing = true;
+    exchange.reservation.resize(body.length);
     const queuedBytes = body.length + replyOverheadBytes;
     load.outputBytes += queuedBytes;
     this.#socket.pause();
-    this.#socket.setTimeout(this.#options.context.limits.stallMs);
+    this.#stall.watch();
     // The callback of an empty write runs once all earlier writes are flushed. If they are never flushed, the callback may never run.
     this.#socket.write('', () => {
       load.outputBytes -= queuedBytes;
+      exchange.reservation.release();
       this.#flushing = false;
       if (this.#socket.destroyed) return;
       this.#socket.setTimeout(this.#options.keepAliveMs);
@@ -203,12 +208,13 @@ export class PlainLane {
   };
 
   readonly #onTimeout = (): void => {
-    if (this.#exchange !== undefined) return;
+    if (this.#exchange !== undefined || (this.#flushing && !this.#stall.isTooLong())) return;
     if (this.#flushing) this.#options.context.observer.count('http.disconnected.not_reading');
     this.#socket.destroy();
   };
 
   readonly #onClose = (): void => {
+    this.account.close();
     this.#settle();
   };
 }
@@ -223,6 +229,8 @@ interface RenderedAnswer {
 class PlainExchange implements KeyExchange {
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
+  /** The reply's reservation, once it has needed one. */
+  reserved: Reservation | undefined = undefined;
   readonly #lane: PlainLane;
   readonly #request: PlainRequest;
 
@@ -263,8 +271,8 @@ class PlainExchange implements KeyExchange {
     assert(false, 'receiveBody must not be called on the fast path; use wholeBody');
   }
 
-  mayQueue(bodyBytes: number): boolean {
-    return this.#lane.mayQueue(bodyBytes);
+  get reservation(): Reservation {
+    return (this.reserved ??= new Reservation(this.#lane.account, alwaysInTurn));
   }
 
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = ''): void {

@@ -6,9 +6,9 @@
  * heap limit.
  */
 
-import { getHeapStatistics } from 'node:v8';
 import { StoreError } from '../../../core/errors.ts';
 import { sizeText } from '../../../core/size-text.ts';
+import { heapLimitBytes } from '../../memory/process-memory.ts';
 
 const mebibyte = 2 ** 20;
 
@@ -80,14 +80,4 @@ export function heapBudgetsFor(heapBytes: number = heapLimitBytes()): HeapBudget
     streams: new HeapBudget(heapBytes / 8, 'event streams'),
     watchedKeysMax: Math.floor(heapBytes / 4 / heapCosts.watchedKey),
   };
-}
-
-/**
- * The heap limit in bytes. Prefers `--max-old-space-size` if set, because V8's reported limit includes the young generation, which can be
- * larger than a small old space.
- */
-function heapLimitBytes(): number {
-  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
-  const mebibytes = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
-  return mebibytes > 0 ? mebibytes * mebibyte : getHeapStatistics().heap_size_limit;
 }

@@ -5,7 +5,9 @@ import { StoreError } from '../../../core/errors.ts';
 import { formatDot } from '../../../core/record/dot.ts';
 import { keyBytes } from '../../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
+import type { ReadMemory } from '../../../replica/requests/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
+import { readSummaries } from '../../memory/metered-read.ts';
 import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';
 import { kindOf } from '../../values/key-value.ts';
 import { shapeOf } from '../../values/value-shape.ts';
@@ -27,27 +29,38 @@ interface AboutKey {
 const body = z.strictObject({ keys: z.array(z.strictObject(keyFields)).max(200) });
 
 export function keyAboutRoute(node: NodeApi): Route {
-  return routeWithBody('POST /keys/about', 'user', body, async ({ body: { keys }, reply: { user } }) => {
-    const asked = keys.map((fields) => keyOfFields(fields));
-    const describe = async (key: Uint8Array): Promise<AboutPage['keys'][number]> => {
-      const found = user?.mayRead(key) === false ? undefined : await typeOfKey(node, key);
-      if (found === undefined) return { ...keyFieldsOf(key), type: null };
-      const { type, version, expiresAtMs, values, bytes, elements = null } = found;
-      const expiresAt = expiresAtMs === 0 ? null : expiresAtMs;
-      return { ...keyFieldsOf(key), type, version, values, bytes, elements, expires_at: expiresAt };
-    };
-    const about: AboutPage['keys'] = [];
-    // Read in batches, because each read loads a whole value into memory.
-    while (asked.length > 0)
-      about.push(...(await Promise.all(asked.splice(0, clientLimits.redisKeysAtOnceMax).map(describe))));
-    return json({ keys: about } satisfies AboutPage);
-  });
+  return routeWithBody(
+    'POST /keys/about',
+    'user',
+    body,
+    async ({ body: { keys }, reply: { user, reservation } }) => {
+      const asked = keys.map((fields) => keyOfFields(fields));
+      const describe = async (key: Uint8Array, memory: ReadMemory): Promise<AboutPage['keys'][number]> => {
+        const found = user?.mayRead(key) === false ? undefined : await typeOfKey(node, key, memory);
+        if (found === undefined) return { ...keyFieldsOf(key), type: null };
+        const { type, version, expiresAtMs, values, bytes, elements = null } = found;
+        const expiresAt = expiresAtMs === 0 ? null : expiresAtMs;
+        return { ...keyFieldsOf(key), type, version, values, bytes, elements, expires_at: expiresAt };
+      };
+      const about: AboutPage['keys'] = [];
+      // Read in batches, because each read loads a whole value into memory.
+      while (asked.length > 0)
+        about.push(
+          ...(await readSummaries(reservation, asked.splice(0, clientLimits.redisKeysAtOnceMax), describe)),
+        );
+      return json({ keys: about } satisfies AboutPage);
+    },
+  );
 }
 
 /** Reads a key's type, version, expiry and size; undefined if the key does not exist. */
-export async function typeOfKey(node: NodeApi, key: Uint8Array): Promise<AboutKey | undefined> {
+export async function typeOfKey(
+  node: NodeApi,
+  key: Uint8Array,
+  memory: ReadMemory,
+): Promise<AboutKey | undefined> {
   if (node.siblings.keys.has(keyBytes(key))) {
-    const read = await node.siblings.read({ key });
+    const read = await node.siblings.read({ key, memory });
     if (read.kind === 'unavailable') throw new StoreError(read.code, read.message);
     if (read.kind === 'missing') return undefined;
     const [first] = read.siblings;
@@ -61,7 +74,7 @@ export async function typeOfKey(node: NodeApi, key: Uint8Array): Promise<AboutKe
       values: read.siblings.length,
     };
   }
-  const read = await node.get({ key });
+  const read = await node.get({ key, memory });
   if (read.kind === 'unavailable') throw new StoreError(read.code, read.message);
   if (read.kind === 'missing') return undefined;
   const { version } = read;

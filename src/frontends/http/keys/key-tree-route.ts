@@ -28,6 +28,7 @@ import type {
 import { scanReadable } from '../../readable-keys.ts';
 import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
 import { knownTypes, type ShownType, type TreePage } from '../console/console-schemas.ts';
+import { readSummaries } from '../../memory/metered-read.ts';
 import { typeOfKey } from './key-about-route.ts';
 import { cursorOf, placeOfCursor } from './keys-route.ts';
 import { queryFields } from '../query-fields.ts';
@@ -58,8 +59,12 @@ interface FoundKeys {
   readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; about?: number }>;
 }
 
+type ReadTypes = (
+  keys: readonly Uint8Array[],
+) => Promise<readonly ({ readonly type: ShownType } | undefined)[]>;
+
 export function keyTreeRoute(node: NodeApi): Route {
-  return route('GET /keys/tree', 'user', async ({ query, reply: { user } }) => {
+  return route('GET /keys/tree', 'user', async ({ query, reply: { user, reservation } }) => {
     const asked = treeQueryOf(query);
     const { from, prefix, pattern, type } = asked;
     const isShown = ({ key, digest }: KeyEntry): boolean =>
@@ -68,6 +73,8 @@ export function keyTreeRoute(node: NodeApi): Route {
       (pattern === undefined || matchesGlob(pattern, key)) &&
       user?.mayRead(key) !== false;
     const wanted = prefix.length > 0 || pattern === undefined ? prefix : literalStartOf(pattern);
+    const typesOf: ReadTypes = (keys) =>
+      readSummaries(reservation, keys, (key, memory) => typeOfKey(node, key, memory));
     const page: FoundKeys = { keys: [], branches: new Map() };
     const endMs = performance.now() + pageMs;
     let next: ScanPlace | undefined = from;
@@ -87,7 +94,7 @@ export function keyTreeRoute(node: NodeApi): Route {
           ? await scanReadable(node, request)
           : await node.scan({ from: next, limit: stepMax, prefix: wanted, cutsGroups: true });
       if (found.kind !== 'page') throw new StoreError(found.code, found.message);
-      await addKeys(node, page, found.entries.filter(isShown), asked);
+      await addKeys(typesOf, page, found.entries.filter(isShown), asked);
       next = found.next;
       if (performance.now() > endMs) break;
       // A scan of local keys does no asynchronous I/O, so yield to other requests here.
@@ -138,7 +145,7 @@ function addFirstLevel(
 
 /** Groups keys into branches. A search by pattern or type lists all matching keys instead. */
 async function addKeys(
-  node: NodeApi,
+  typesOf: ReadTypes,
   { keys, branches }: FoundKeys,
   entries: readonly KeyEntry[],
   { prefix, pattern, type }: TreeQuery,
@@ -146,7 +153,7 @@ async function addKeys(
   if (type !== undefined) {
     for (let start = 0; start < entries.length; start += readAtOnce) {
       const some = entries.slice(start, start + readAtOnce).map(({ key }) => key);
-      const types = await Promise.all(some.map((key) => typeOfKey(node, key)));
+      const types = await typesOf(some);
       keys.push(...some.filter((_, index) => types[index]?.type === type));
     }
     return;

@@ -39,7 +39,7 @@ export class SameExchange implements KeyExchange {
     return this.#exchange.receiveBody(load, limits);
   }
 
-  mayQueue(bodyBytes: number): boolean {
-    return this.#exchange.mayQueue(bodyBytes);
+  get reservation(): KeyExchange['reservation'] {
+    return this.#exchange.reservation;
   }
 }

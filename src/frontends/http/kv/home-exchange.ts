@@ -9,6 +9,8 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { DistantClient } from '../../../replica/regions/home-requests.ts';
 import type { Store } from '../../execute-operation.ts';
 import { homeAwayOf, packed, unpacked } from '../../forwarded-content.ts';
+import type { ReplyBudget } from '../../memory/reply-budget.ts';
+import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import { untilShownHere, type ChangedKey } from '../../shown-here.ts';
 import { latestOfEntityTags } from './entity-tag.ts';
 import { refuseUndone, renderError, type ErrorReply } from '../connection/error-reply.ts';
@@ -127,12 +129,16 @@ export async function sendHome(
 /** Serves the requests forwarded by other regions. */
 export function serveOtherRegions(
   node: NodeApi,
+  budget: ReplyBudget,
   handle: (exchange: KeyExchange, target: RequestTarget) => void,
 ): void {
   node.members.regions.home.serve(service, (content, client) => {
     const { head, parts } = unpacked<RequestHead>(content);
     return new Promise((resolve) => {
-      handle(new DistantExchange({ ...head, body: parts[0] ?? noBody, client, resolve }), head.target);
+      handle(
+        new DistantExchange({ ...head, body: parts[0] ?? noBody, client, budget, resolve }),
+        head.target,
+      );
     });
   });
 }
@@ -143,6 +149,7 @@ class DistantExchange implements KeyExchange {
   readonly requestHeaders: IncomingHttpHeaders;
   readonly wholeBody: Uint8Array;
   readonly remoteAddress = '';
+  readonly reservation: Reservation;
   readonly #client: DistantClient;
   readonly #resolve: (content: Uint8Array) => void;
   #failure: Failure | undefined;
@@ -152,12 +159,14 @@ class DistantExchange implements KeyExchange {
     readonly headers: IncomingHttpHeaders;
     readonly body: Uint8Array;
     readonly client: DistantClient;
+    readonly budget: ReplyBudget;
     readonly resolve: (content: Uint8Array) => void;
   }) {
     this.method = request.method;
     this.requestHeaders = request.headers;
     this.wholeBody = request.body;
     this.#client = request.client;
+    this.reservation = new Reservation(new ReplyAccount(request.budget), alwaysInTurn);
     this.#resolve = request.resolve;
   }
 
@@ -173,13 +182,10 @@ class DistantExchange implements KeyExchange {
     assert(false, 'a forwarded request must already contain its whole body');
   }
 
-  mayQueue(): boolean {
-    return true;
-  }
-
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = noBody): void {
     const bytes = typeof body === 'string' ? Buffer.from(body) : body;
     const head: ReplyHead = { status, headers, failure: this.#failure };
+    this.reservation.account.close();
     this.#resolve(packed({ head, parts: [bytes] }));
   }
 

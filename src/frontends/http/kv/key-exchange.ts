@@ -7,6 +7,7 @@ import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import type { Token } from '../../../core/ring/token.ts';
 import type { Span } from '../../../ports/tracing.ts';
 import type { User } from '../../access/users.ts';
+import type { Reservation } from '../../memory/reservation.ts';
 import type { ErrorReply } from '../connection/error-reply.ts';
 
 /** Load counters that all connections share and update. */
@@ -62,8 +63,8 @@ export interface KeyExchange {
   readonly waitsUntilMs: number | undefined;
   /** Starts receiving a body that has not arrived yet. Throws `VALUE_TOO_LARGE` if its `Content-Length` is over the limit. */
   receiveBody(load: FrontendLoad, limits: BodyLimits): IncomingBody;
-  /** Whether a reply body of this size fits in the output buffer limit that all connections share. */
-  mayQueue(bodyBytes: number): boolean;
+  /** The memory for the reply. `send` sets it to the size of the body, and it is released once the reply has been flushed. */
+  readonly reservation: Reservation;
   /**
    * Sends the whole reply. `headers` is a complete flat list (name, value, …),
    * which the caller must not reuse.

@@ -6,17 +6,13 @@ import type { Version } from '../../../core/record/record.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
 import { shownFormOf, shownValueOf, type ReadValue } from '../../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
-import { errorReplyOf, refuseUndone, silenceDetails, type ErrorReply } from '../connection/error-reply.ts';
+import { errorReplyOf, refuseUndone, silenceDetails } from '../connection/error-reply.ts';
 import type { BodyRoom, IncomingBody, KeyExchange } from './key-exchange.ts';
 import { versionHeaders } from './key-headers.ts';
 
 /** A cache may keep the value, but must revalidate it by `ETag` before each use. */
 export const askBeforeReuse = ['Cache-Control', 'no-cache'] as const;
 export const defaultContentType = 'application/octet-stream';
-export const clientsNotReading: ErrorReply = {
-  code: 'OVERLOADED',
-  message: "this node's output buffers are full, because clients are not reading their replies",
-};
 
 const noGuards: readonly string[] = [];
 const asItIsCalled = ['X-Content-Type-Options', 'nosniff'] as const;
@@ -55,7 +51,6 @@ export function sendValue(
   if (storedType !== undefined) headers.push('X-Stored-Type', storedType);
   if (shown === undefined) return reply.send(304, headers);
   const { value, contentType } = shown;
-  if (!reply.mayQueue(value.length)) return reply.sendError(clientsNotReading);
   const type = contentType === '' ? defaultContentType : contentType;
   headers.push('Content-Type', type, 'Content-Length', value.length, ...guardsOf(type));
   reply.send(200, headers, reply.method === 'HEAD' ? undefined : value);

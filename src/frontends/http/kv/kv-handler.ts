@@ -20,17 +20,14 @@ import { badRequest } from '../../../core/errors.ts';
 import { isValueOf } from '../../../core/record/history.ts';
 import { tokenOf, type Token } from '../../../core/ring/token.ts';
 import type { Version } from '../../../core/record/record.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { meteredRead, ReadMeter } from '../../memory/metered-read.ts';
 import { isExpiringHash } from '../../values/collection-codec.ts';
 import { checkFieldExpiry } from '../../values/field-expiry.ts';
 import { withWholeValue, type ShownRead } from '../../values/whole-value.ts';
 import type { Span, Tracing } from '../../../ports/tracing.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type {
-  PutRequest,
-  ReadOutcome,
-  RequestOptions,
-  WriteOutcome,
-} from '../../../replica/requests/request-outcomes.ts';
+import type { PutRequest, ReadOutcome, WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
 import { agreementOf, checkAgreedOptions, sendConflict, writeAgreed } from './atomic-writes.ts';
 import { dotsOfEntityTags, namesVersion } from './entity-tag.ts';
 import { errorReplyOf } from '../connection/error-reply.ts';
@@ -46,16 +43,9 @@ import {
   replicaHeaders,
   versionHeaders,
 } from './key-headers.ts';
-import {
-  answerWrite,
-  clientsNotReading,
-  refuseWrite,
-  sendNoValue,
-  sendValue,
-  sendWritten,
-} from './key-replies.ts';
+import { answerWrite, refuseWrite, sendNoValue, sendValue, sendWritten } from './key-replies.ts';
 import { firstItemOf, PartExchange } from './range-exchange.ts';
-import { readNews, waitMsOf, type Look } from './long-poll.ts';
+import { keptWhileWaiting, readNews, waitMsOf, type Look } from './long-poll.ts';
 import { reachingExchange } from './cross-region-exchange.ts';
 import type { Store } from '../../execute-operation.ts';
 import type { GatheredRead, GatheredWrite } from '../../request-gathering.ts';
@@ -75,6 +65,7 @@ type Mutable<Type> = { -readonly [Field in keyof Type]: Type[Field] };
 const keyMethods: readonly string[] = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'];
 const allowed = [...keyMethods, 'OPTIONS'].join(', ');
 const noValue = new Uint8Array(0);
+const { replyUncountedBytesMax } = clientLimits;
 
 export class KeyHandler {
   readonly #options: KeyHandlerOptions;
@@ -126,12 +117,11 @@ export class KeyHandler {
   #get(reply: KeyExchange, target: RequestTarget): void {
     try {
       const request = this.#requestOf(reply, target);
-      if (!reply.mayQueue(0)) return reply.refuse(clientsNotReading);
       const waitMs = waitMsOf(reply.requestHeaders);
       if (waitMs > 0) return void this.#getNews(reply, request, waitMs);
       const first = firstItemOf(reply.requestHeaders);
       if (first !== undefined) return void this.#getPart(reply, request, first);
-      this.#options.gathering.read(new GatheredRequest(this.#node, reply, request));
+      this.#options.gathering.read(new GatheredRequest(this.#options, reply, request));
     } catch (error) {
       reply.refuse(errorReplyOf(error));
     }
@@ -139,14 +129,24 @@ export class KeyHandler {
 
   async #getNews(reply: KeyExchange, request: PutRequest, waitMs: number): Promise<void> {
     const { 'if-none-match': known } = reply.requestHeaders;
-    const look = async (): Promise<Look<ReadOutcome>> => {
-      // One write may wake thousands of clients, so their reads are batched.
-      const outcome = await this.#options.gathering.get(request);
+    const look = async (): Promise<Look<ReadOutcome | undefined>> => {
+      const outcome = await meteredRead(
+        reply.reservation,
+        (memory) => read(this.#options, request, memory),
+        request.timeoutMs,
+      );
       switch (outcome.kind) {
         case 'found': {
           const { version } = outcome;
           const isNews = known === undefined || !isNamed(outcome, known);
-          return { outcome, isNews, version, expiresAtMs: version.expiresAtMs };
+          const { dot, tombstone, expiresAtMs, checksum } = version;
+          const kept = isNews ? outcome : keptWhileWaiting(reply, outcome);
+          return {
+            outcome: kept,
+            isNews,
+            version: kept ? version : { dot, tombstone, expiresAtMs, checksum },
+            expiresAtMs,
+          };
         }
         case 'missing':
           return { outcome, isNews: known !== undefined, version: outcome.digest };
@@ -156,7 +156,7 @@ export class KeyHandler {
     };
     try {
       const news = await readNews(this.#node, request, { waitMs, load: this.#options.load, look });
-      await sendWhole(reply, this.#node, news);
+      await sendWhole(this.#options, reply, request, news);
     } catch (error) {
       reply.refuse(errorReplyOf(error));
     }
@@ -167,11 +167,16 @@ export class KeyHandler {
     const { key } = request;
     const { 'if-match': wanted, 'if-none-match': known } = reply.requestHeaders;
     try {
-      const found = this.#parts.copyOf(reply, key) ?? (await this.#node.get(request));
-      const isPart = found.kind === 'found' && found.version.isTree === true;
-      if (!isPart || (wanted !== undefined && !isNamed(found, wanted))) return sendRead(reply, found);
-      if (known !== undefined && isNamed(found, known)) return sendRead(reply, found);
-      await this.#parts.send(reply, key, { found, first });
+      const sendPart = async (meter: ReadMeter): Promise<ReadOutcome | undefined> => {
+        const found = this.#parts.copyOf(reply, key) ?? (await read(this.#options, request, meter));
+        const isPart = found.kind === 'found' && found.version.isTree === true;
+        if (!isPart || (wanted !== undefined && !isNamed(found, wanted))) return found;
+        if (known !== undefined && isNamed(found, known)) return found;
+        await this.#parts.send(reply, key, { found, first, meter });
+        return undefined;
+      };
+      const whole = await meteredRead(reply.reservation, sendPart, request.timeoutMs);
+      if (whole !== undefined) sendRead(reply, whole);
     } catch (error) {
       reply.refuse(errorReplyOf(error));
     }
@@ -191,7 +196,7 @@ export class KeyHandler {
       const body = kind === 'put' ? reply.wholeBody : noValue;
       if (body !== undefined && agreement === undefined && request.writtenAs === undefined) {
         request.value = this.#checked(body, contentType);
-        return this.#options.gathering.write(new GatheredRequest(this.#node, reply, request));
+        return this.#options.gathering.write(new GatheredRequest(this.#options, reply, request));
       }
       void answerWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
         if (kind === 'put') request.value = this.#checked(value, contentType);
@@ -265,16 +270,17 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
   readonly token: Token;
   readonly client: KeyExchange;
   readonly span: Span | undefined;
-  readonly options: RequestOptions;
+  readonly options: PutRequest;
   readonly value: Uint8Array;
   readonly contentType: string | undefined;
   readonly expiresAtMs: number | undefined;
   readonly tombstone: boolean;
-  readonly #node: NodeApi;
+  readonly #store: Store;
   #hasOutcome = false;
+  #meter: ReadMeter | undefined;
 
-  constructor(node: NodeApi, reply: KeyExchange, request: PutRequest) {
-    this.#node = node;
+  constructor(store: Store, reply: KeyExchange, request: PutRequest) {
+    this.#store = store;
     this.options = request;
     this.source = request.key;
     this.keyLength = request.key.length;
@@ -287,16 +293,25 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
     this.tombstone = reply.method === 'DELETE';
   }
 
+  get memory(): ReadMeter {
+    return (this.#meter ??= new ReadMeter(this.client.reservation));
+  }
+
   onOutcome(outcome: ReadOutcome | WriteOutcome): void {
     const { client } = this;
     this.#hasOutcome = true;
     try {
       if (!('answered' in outcome)) sendWritten(client, outcome);
-      else if (outcome.kind !== 'found' || isShownAsStored(outcome.version)) sendRead(client, outcome);
-      else sendWhole(client, this.#node, outcome).catch((error: unknown) => this.#refuse(error));
+      else if ((this.#meter?.wantedBytes ?? 0) > 0) this.#sendWhole(undefined);
+      else if (outcome.kind !== 'found' || isSmallAsStored(outcome.version)) sendRead(client, outcome);
+      else this.#sendWhole(outcome);
     } catch (error) {
       this.#refuse(error);
     }
+  }
+
+  #sendWhole(outcome: ReadOutcome | undefined): void {
+    sendWhole(this.#store, this.client, this.options, outcome).catch((error: unknown) => this.#refuse(error));
   }
 
   onThrown(error: unknown): void {
@@ -310,19 +325,39 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
   }
 }
 
-/** Sends the result of a read. A large collection is loaded in full, unless the reply is 304. */
-async function sendWhole(
-  reply: KeyExchange,
-  node: Pick<NodeApi, 'pagesOf' | 'wallNow'>,
-  outcome: ReadOutcome,
-): Promise<void> {
-  const { accept, 'if-none-match': known } = reply.requestHeaders;
-  const isKnown = outcome.kind === 'found' && known !== undefined && isNamed(outcome, known);
-  sendRead(reply, isKnown ? outcome : await withWholeValue(node, outcome, accept, node.wallNow()));
+/** Reads a key, and reserves memory for its value. One write may wake thousands of long polls, so the reads are batched. */
+async function read({ gathering }: Store, request: PutRequest, memory: ReadMeter): Promise<ReadOutcome> {
+  const outcome = await gathering.get({ ...request, memory });
+  if (outcome.kind === 'found' && outcome.version.isTree !== true)
+    memory.require(outcome.version.value.length);
+  return outcome;
 }
 
-function isShownAsStored(version: Version): boolean {
-  return version.isTree !== true && !isExpiringHash(version);
+/**
+ * Sends a value of any size. A large collection is loaded in full, unless the reply is 304. The key is read again if `first` is undefined,
+ * and after each wait for memory.
+ */
+async function sendWhole(
+  store: Store,
+  reply: KeyExchange,
+  request: PutRequest,
+  first: ReadOutcome | undefined,
+): Promise<void> {
+  const { accept, 'if-none-match': known } = reply.requestHeaders;
+  const attempt = async (meter: ReadMeter): Promise<ShownRead> => {
+    const outcome = first ?? (await read(store, request, meter));
+    first = undefined;
+    if (outcome.kind === 'found' && known !== undefined && isNamed(outcome, known)) return outcome;
+    return await withWholeValue(store.node, outcome, { accept, nowMs: store.node.wallNow(), meter });
+  };
+  sendRead(reply, await meteredRead(reply.reservation, attempt, request.timeoutMs));
+}
+
+/** Whether a value is sent as it is stored, and needs no reservation. */
+function isSmallAsStored(version: Version): boolean {
+  return (
+    version.value.length <= replyUncountedBytesMax && version.isTree !== true && !isExpiringHash(version)
+  );
 }
 
 function sendRead(reply: KeyExchange, outcome: ShownRead): void {

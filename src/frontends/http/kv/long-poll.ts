@@ -9,7 +9,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { KeyRequest } from '../../../replica/requests/client-request.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { heapBudgetsFor } from '../connection/heap-budget.ts';
-import type { FrontendLoad } from './key-exchange.ts';
+import type { FrontendLoad, KeyExchange } from './key-exchange.ts';
 
 const { watchedKeysMax } = heapBudgetsFor();
 
@@ -31,6 +31,16 @@ export interface Look<Outcome> {
   readonly version?: VersionDigest | undefined;
   /** When the value expires; 0 for never. Expiry writes no new version, so only a timer can detect it. */
   readonly expiresAtMs?: number | undefined;
+}
+
+/** A waiting request holds no reply memory, so it keeps a read only if that needed none. Otherwise it reads again after the wait. */
+export function keptWhileWaiting<Outcome>(
+  { reservation }: KeyExchange,
+  outcome: Outcome,
+): Outcome | undefined {
+  if (reservation.bytes === 0) return outcome;
+  reservation.release();
+  return undefined;
 }
 
 interface NewsWanted<Outcome> {

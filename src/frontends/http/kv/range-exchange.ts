@@ -18,14 +18,21 @@ import type { PutRequest, ReadOutcome } from '../../../replica/requests/request-
 import { withPages } from '../../../replica/pages/tree-pages.ts';
 import type { Change, Decision, HeldValue } from '../../../replica/requests/change-request.ts';
 import type { Store } from '../../execute-operation.ts';
+import type { ReadMeter } from '../../memory/metered-read.ts';
+import { nextSlice } from '../../time-slices.ts';
 import { decodeCollection, type Collection } from '../../values/collection-codec.ts';
-import { expiryWithPart, partFrom, withPart, type CollectionPart } from '../../values/collection-parts.ts';
+import {
+  expiryWithPart,
+  partBytesMax,
+  partFrom,
+  withPart,
+  type CollectionPart,
+} from '../../values/collection-parts.ts';
 import { longValueOf, storedOf, valueIn } from '../../values/key-value.ts';
 import { agree, sendConflict, workOnKey } from './atomic-writes.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { replicaHeaders, versionHeaders } from './key-headers.ts';
-import { clientsNotReading } from './key-replies.ts';
 import { outOfReach } from '../../values/whole-value.ts';
 
 type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
@@ -80,11 +87,13 @@ export class PartExchange {
   async send(
     reply: KeyExchange,
     key: Uint8Array,
-    { found, first }: { found: Found; first: number },
+    { found, first, meter }: { found: Found; first: number; meter: ReadMeter },
   ): Promise<void> {
     const { dot, contentType, expiresAtMs } = found.version;
     const pages = this.#store.node.pagesOf(found);
-    const read = await withPages(pages, () => {
+    meter.require(partBytesMax);
+    await nextSlice();
+    const read = await withPages(pages && meter.loading(pages), () => {
       const value = longValueOf({ trees: pages?.trees ?? [], contentType });
       const size = value.kind === 'string' ? 0 : value.size;
       return { part: value.kind === 'string' || first >= size ? undefined : partFrom(value, first), size };
@@ -100,9 +109,9 @@ export class PartExchange {
       const error = { code: 'BAD_REQUEST', status: 416, message: `item ${first} is out of range` } as const;
       return reply.sendError(error, ['Content-Range', `items */${size}`]);
     }
+    meter.require(part.value.length);
     if (part.end === size) this.#copies.delete(name);
     else this.#keep(name, found);
-    if (!reply.mayQueue(part.value.length)) return reply.sendError(clientsNotReading);
     const headers = [...replicaHeaders(found), 'ETag', tag, 'Cache-Control', 'no-store'];
     if (expiresAtMs !== 0) headers.push('X-Expires-At', expiresAtMs);
     headers.push('Content-Range', rangeText(part, size));

@@ -17,6 +17,7 @@ import type { Sibling } from '../../../core/siblings/sibling-state.ts';
 import type { KeyRequest } from '../../../replica/requests/client-request.ts';
 import type { SiblingsOutcome } from '../../../replica/siblings/siblings-api.ts';
 import type { Store } from '../../execute-operation.ts';
+import { meteredRead, type ReadMeter } from '../../memory/metered-read.ts';
 import { shownValueOf } from '../../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
 import { errorReplyOf, qualityOf } from '../connection/error-reply.ts';
@@ -27,7 +28,6 @@ import { keyIn, type RequestTarget } from './key-path.ts';
 import {
   answerWrite,
   askBeforeReuse,
-  clientsNotReading,
   defaultContentType,
   refuseWrite,
   sendNoValue,
@@ -35,7 +35,7 @@ import {
   sendWritten,
   storedTypeOf,
 } from './key-replies.ts';
-import { readNews, waitMsOf, type Look } from './long-poll.ts';
+import { keptWhileWaiting, readNews, waitMsOf, type Look } from './long-poll.ts';
 import { isAboutStored } from './stored-siblings.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 
@@ -87,8 +87,8 @@ export class SiblingExchange {
   async #get(reply: KeyExchange, key: Uint8Array, target: RequestTarget): Promise<void> {
     try {
       const options = this.#optionsOf(reply, target.query);
-      if (!reply.mayQueue(0)) return reply.refuse(clientsNotReading);
-      const outcome = await this.#read(reply, { ...options, key, client: reply });
+      const request = { ...options, key, client: reply };
+      const outcome = (await this.#waitForNews(reply, request)) ?? (await this.#read(reply, request));
       if (outcome.kind === 'found' && outcome.isLong) this.#options.readPlain(reply, target);
       else sendRead(reply, outcome);
     } catch (error) {
@@ -96,22 +96,38 @@ export class SiblingExchange {
     }
   }
 
-  /** Reads the siblings. If the request is a long poll, waits for a change first. */
-  async #read(reply: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome> {
+  /** Reads the siblings, with memory for their reply. Several siblings are copied into it, as text or base64. */
+  #read({ reservation }: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome> {
+    const read = async (memory: ReadMeter): Promise<SiblingsOutcome> => {
+      const outcome = await this.#options.node.siblings.read({ ...request, memory });
+      const siblings = outcome.kind === 'found' ? outcome.siblings : [];
+      memory.require(
+        siblings.reduce((sum, { value }) => sum + value.length, 0) * Math.min(siblings.length, 3),
+      );
+      return outcome;
+    };
+    return meteredRead(reservation, read, request.timeoutMs);
+  }
+
+  /** For a long poll, waits for a change. Resolves to the last read, or to undefined if the key must be read now. */
+  async #waitForNews(reply: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome | undefined> {
     const { node, load } = this.#options;
-    const { siblings } = node;
     const waitMs = waitMsOf(reply.requestHeaders);
-    if (waitMs === 0) return await siblings.read(request);
+    if (waitMs === 0) return undefined;
     const { 'if-none-match': known } = reply.requestHeaders;
-    const look = async (): Promise<Look<SiblingsOutcome>> => {
-      const outcome = await siblings.read(request);
+    const look = async (): Promise<Look<SiblingsOutcome | undefined>> => {
+      const outcome = await this.#read(reply, request);
       if (outcome.kind === 'unavailable') return { outcome, isNews: true };
       if (outcome.kind === 'missing') return { outcome, isNews: known !== undefined };
       const [only, ...others] = outcome.siblings;
       const isKnown = only !== undefined && known !== undefined && namesVersion(known, only.dot);
       // Return a large collection immediately: `#get` passes it to `readPlain`, which runs its own long poll.
       const isNews = !isKnown || others.length > 0 || outcome.isLong;
-      return { outcome, isNews, expiresAtMs: only?.expiresAtMs };
+      return {
+        outcome: isNews ? outcome : keptWhileWaiting(reply, outcome),
+        isNews,
+        expiresAtMs: only?.expiresAtMs,
+      };
     };
     return await readNews(node, request, { waitMs, load, look });
   }
@@ -191,7 +207,6 @@ function sendAll(reply: KeyExchange, { siblings }: Found, headers: OutgoingHttpH
   const isMultipart = parts > qualityOf(accept, ['application/json', 'application/*']);
   const boundary = `sibling-${Math.random().toString(36).slice(2)}${Math.random().toString(36).slice(2)}`;
   const body = isMultipart ? partsOf(siblings, boundary) : Buffer.from(jsonOf(siblings));
-  if (!reply.mayQueue(body.length)) return reply.sendError(clientsNotReading);
   const type = isMultipart ? `multipart/mixed; boundary=${boundary}` : 'application/json; charset=utf-8';
   headers.push('Vary', 'Accept', ...askBeforeReuse, 'Content-Type', type, 'Content-Length', body.length);
   reply.send(300, headers, reply.method === 'HEAD' ? undefined : body);

@@ -17,7 +17,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { storedKeyOf } from '../database.ts';
 import type { KeyCell, Repeated } from '../key-cell.ts';
 import { batchCpuMsMax } from '../redis-limits.ts';
-import { CommandError, errorReply, type ErrorReply, type Reply } from '../reply.ts';
+import { CommandError, errorReply, replyBytesOf, type ErrorReply, type Reply } from '../reply.ts';
 import type { ServerView, Session, SessionWaiter } from '../session.ts';
 import { runOperation, type WantedOperation } from '../operation.ts';
 import { isTemporary, replyOfThrown } from '../store-replies.ts';
@@ -239,8 +239,11 @@ class Queue {
       const name = waiter.want.alike(waiter.queues.get(this) ?? 0);
       // New clients bypass the cache, because only they get an error if the key has the wrong type.
       if (this.#entering.has(waiter) || name === undefined) return this.#takeFor(waiter, cell);
-      if (!known.has(name)) known.set(name, this.#takeFor(waiter, cell));
-      return known.get(name);
+      if (known.has(name)) return known.get(name);
+      const taken = this.#takeFor(waiter, cell);
+      // An error may apply to this client alone, such as a lack of memory.
+      if (taken?.reply.kind !== 'error') known.set(name, taken);
+      return taken;
     };
     for (const waiter of asking.filter(({ want }) => want.isReading === true)) {
       const taken = tryFor(waiter);
@@ -297,10 +300,14 @@ class Queue {
       const { expiresAtMs } = cell;
       const endMs = server.wallNow() + batchCpuMsMax;
       const taken = new Map<Waiter, Taken>();
+      let bytes = 0;
       for (const waiter of batch) {
         const given = waiter.isOpen ? this.#takeFor(waiter, cell) : undefined;
         if (given !== undefined) taken.set(waiter, given);
-        if (!cell.isThere || server.wallNow() > endMs) break;
+        // Only the first client of the batch has reserved memory for a large reply.
+        bytes += given === undefined ? 0 : replyBytesOf(given.reply);
+        if (!cell.isThere || server.wallNow() > endMs || bytes > clientLimits.replySmallBytesPerConnection)
+          break;
       }
       for (const waiter of taken.keys()) tried.add(waiter);
       return { taken, expiresAtMs };

@@ -8,7 +8,7 @@ import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { addFloats, addIntegers, doubleOf, wholeNumberOf } from '../numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
-import { arrayOf, boundedPairs, elementReply, pairsOf, textOf } from './elements.ts';
+import { elementReply, expectedBytesOf, expectedOfChoice, lazyReply, textOf } from './elements.ts';
 import { choose, chooseOne, randomRequestOf } from './random-elements.ts';
 import { cursorOf, emptyScan, scanReply } from './scan-elements.ts';
 import { fieldArgumentsOf } from './field-arguments.ts';
@@ -63,7 +63,7 @@ export const hashCommands: readonly Command[] = [
     (cell, words) => {
       const names = words.slice(2).map(textOf);
       const fields = fieldsFor(cell, names);
-      return arrayOf(names, (name) => elementReply(fields.get(name)));
+      return lazyReply('array', names, (name) => elementReply(fields.get(name)));
     },
   ),
   defineCommand(
@@ -72,10 +72,7 @@ export const hashCommands: readonly Command[] = [
     'Returns all fields and their values.',
     {
       effort: wholeHash,
-      onKey: (cell) => ({
-        kind: 'map',
-        entries: boundedPairs(fieldsOf(cell), pairOf),
-      }),
+      onKey: (cell) => lazyReply('map', fieldsOf(cell), pairOf, expectedBytesOf(fieldsOf(cell))),
     },
   ),
   defineCommand(
@@ -84,14 +81,24 @@ export const hashCommands: readonly Command[] = [
     'Returns all field names.',
     {
       effort: wholeHash,
-      onKey: (cell) => arrayOf(fieldsOf(cell).keys(), elementReply),
+      onKey: (cell) =>
+        lazyReply('array', fieldsOf(cell).keys(), elementReply, expectedBytesOf(fieldsOf(cell))),
     },
   ),
   defineCommand(
     'hvals key',
     'hash readonly 2.0.0 nondeterministic_output_order',
     'Returns the values of all fields.',
-    { effort: wholeHash, onKey: (cell) => arrayOf(fieldsOf(cell), ([, value]) => elementReply(value)) },
+    {
+      effort: wholeHash,
+      onKey: (cell) =>
+        lazyReply(
+          'array',
+          fieldsOf(cell),
+          ([, value]) => elementReply(value),
+          expectedBytesOf(fieldsOf(cell)),
+        ),
+    },
   ),
   defineCommand(
     'hdel key field [field ...]',
@@ -228,5 +235,7 @@ function randomFields(cell: KeyCell, words: Words): Reply {
   const fields = fieldsOf(cell).elements;
   if (count === undefined) return fields.length === 0 ? nullReply : elementReply(chooseOne(cell, fields)[0]);
   const chosen = choose(cell, fields, count);
-  return withPartners ? pairsOf(chosen, pairOf) : arrayOf(chosen, ([field]) => elementReply(field));
+  const expectedBytes = expectedOfChoice(cell, fieldsOf(cell), count);
+  if (withPartners) return lazyReply('pairs', chosen, pairOf, expectedBytes);
+  return lazyReply('array', chosen, ([field]) => elementReply(field), expectedBytes);
 }

@@ -6,8 +6,8 @@ import { optionOf, syntaxError, wrongArguments, type Words } from '../command-wo
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { integerOf } from '../numbers.ts';
-import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
-import { arrayOf, elementReply, textOf } from './elements.ts';
+import { CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
+import { elementReply, expectedBytesOf, lazyReply, textOf } from './elements.ts';
 import { addItems, itemsOf, replaceItems, takeItems, type End } from './list.ts';
 import { boundsOf, countOf, rangeOf, signedCountOf } from './positions.ts';
 
@@ -66,7 +66,13 @@ export const listCommands: readonly Command[] = [
       onKey: (cell, words) => {
         const bounds = boundsOf(words[2], words[3]);
         const items = itemsOf(cell);
-        return arrayOf(items.walk(rangeOf(bounds, items.size)), elementReply);
+        const range = rangeOf(bounds, items.size);
+        return lazyReply(
+          'array',
+          items.walk(range),
+          elementReply,
+          expectedBytesOf(items, range.end - range.start),
+        );
       },
     },
   ),
@@ -127,7 +133,7 @@ function pop(cell: KeyCell, words: Words, end: End): Reply {
   const count = words.length === 3 ? countOf(words[2]) : undefined;
   const taken = takeItems(cell, count ?? 1, end);
   if (taken === undefined) return count === undefined ? nullReply : { kind: 'null-array' };
-  return count === undefined ? elementReply(taken[0]) : arrayReply(taken.map(elementReply));
+  return count === undefined ? elementReply(taken[0]) : lazyReply('array', taken, elementReply);
 }
 
 function replace(cell: KeyCell, words: Words): Reply {
@@ -174,12 +180,11 @@ function findEqual(cell: KeyCell, words: Words): Reply {
   const looked = length === 0 ? items.size : Math.min(length, items.size);
   const isReverse = rank < 0;
   const start = isReverse ? items.size - looked : 0;
-  const equal = positionsOf(items.slice(start, start + looked), textOf(words[2]));
-  const found = (isReverse ? equal.reverse() : equal)
-    .slice(Math.abs(rank) - 1)
-    .map((position) => integerReply(start + position));
-  if (count === undefined) return found[0] ?? nullReply;
-  return arrayReply(count === 0 ? found : found.slice(0, count));
+  const equal = positionsOf(items.walk({ start, end: start + looked }), textOf(words[2]));
+  const found = (isReverse ? equal.reverse() : equal).slice(Math.abs(rank) - 1);
+  const replyOf = (position: number): Reply => integerReply(start + position);
+  if (count === undefined) return found[0] === undefined ? nullReply : replyOf(found[0]);
+  return lazyReply('array', count === 0 ? found : found.slice(0, count), replyOf);
 }
 
 function rankOf(word: Buffer): number {

@@ -2,7 +2,7 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { List } from '../../values/collections/list.ts';
-import { takenOf } from './elements.ts';
+import { reserveTaken, takenOf } from './elements.ts';
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
 import type { KeyCell } from '../key-cell.ts';
 
@@ -34,6 +34,7 @@ export function takeItems(cell: KeyCell, count: number, end: End): BinaryText[] 
   const { size } = items;
   const taken = Math.min(count, size);
   const range = end === 'head' ? { start: 0, end: taken } : { start: size - taken, end: size };
+  reserveTaken(cell, items, taken);
   const gone = takenOf(items.walk(range));
   if (taken > 0) replaceItems(cell, range);
   return end === 'head' ? gone : gone.reverse();

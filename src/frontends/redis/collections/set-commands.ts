@@ -7,7 +7,15 @@ import { syntaxError, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { integerReply, nullReply, type Reply } from '../reply.ts';
-import { arrayOf, takenOf, textOf, elementReply } from './elements.ts';
+import {
+  elementReply,
+  expectedBytesOf,
+  expectedOfChoice,
+  lazyReply,
+  reserveTaken,
+  takenOf,
+  textOf,
+} from './elements.ts';
 import { countOf, signedCountOf } from './positions.ts';
 import { choose, chooseOne } from './random-elements.ts';
 import { cursorOf, emptyScan, scanReply } from './scan-elements.ts';
@@ -42,10 +50,10 @@ export const setCommands: readonly Command[] = [
   ),
   defineCommand('smembers key', 'set readonly 1.0.0 nondeterministic_output_order', 'Returns all members.', {
     effort: 'The command reads the whole set. Use SSCAN to read it incrementally',
-    onKey: (cell) => ({
-      kind: 'set',
-      items: itemsOf(arrayOf(membersOf(cell).keys(), elementReply)),
-    }),
+    onKey: (cell) => {
+      const members = membersOf(cell);
+      return lazyReply('set', members.keys(), elementReply, expectedBytesOf(members));
+    },
   }),
   defineCommand(
     'sismember key member',
@@ -60,7 +68,7 @@ export const setCommands: readonly Command[] = [
     (cell, words) => {
       const names = words.slice(2).map(textOf);
       const members = membersFor(cell, names);
-      return arrayOf(names, (name) => integerReply(members.has(name) ? 1 : 0));
+      return lazyReply('array', names, (name) => integerReply(members.has(name) ? 1 : 0));
     },
   ),
   defineCommand('scard key', 'set readonly fast 1.0.0', 'Returns the number of members.', (cell) =>
@@ -102,10 +110,6 @@ function membersFor(cell: KeyCell, names: readonly BinaryText[]): MemberSet {
   return members;
 }
 
-function itemsOf(reply: Reply): readonly Reply[] {
-  return reply.kind === 'array' ? reply.items : [];
-}
-
 /** Removes members; returns how many existed. */
 function remove(cell: KeyCell, names: readonly BinaryText[]): number {
   const members = membersFor(cell, names);
@@ -119,17 +123,24 @@ function popMembers(cell: KeyCell, words: Words): Reply {
   const count = words.length === 3 ? countOf(words[2]) : undefined;
   const members = membersOf(cell).elements;
   if (count === undefined && members.length === 0) return nullReply;
+  reserveTaken(cell, membersOf(cell), count ?? 1);
   const popped = count === undefined ? [chooseOne(cell, members)] : [...choose(cell, members, count)];
   const names = takenOf(popped.map(([member]) => member));
   remove(cell, names);
-  const items = names.map(elementReply);
-  return count === undefined ? (items[0] ?? nullReply) : { kind: 'set', items };
+  return count === undefined ? elementReply(names[0]) : lazyReply('set', names, elementReply);
 }
 
 function randomMembers(cell: KeyCell, words: Words): Reply {
   if (words.length > 3) throw syntaxError();
   const count = words.length === 3 ? signedCountOf(words[2]) : undefined;
-  const members = membersOf(cell).elements;
-  if (count !== undefined) return arrayOf(choose(cell, members, count), ([member]) => elementReply(member));
-  return members.length === 0 ? nullReply : elementReply(chooseOne(cell, members)[0]);
+  const set = membersOf(cell);
+  const members = set.elements;
+  if (count === undefined)
+    return members.length === 0 ? nullReply : elementReply(chooseOne(cell, members)[0]);
+  return lazyReply(
+    'array',
+    choose(cell, members, count),
+    ([member]) => elementReply(member),
+    expectedOfChoice(cell, set, count),
+  );
 }

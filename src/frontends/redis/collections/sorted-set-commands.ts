@@ -7,11 +7,19 @@ import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { doubleOf } from '../numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, type Reply } from '../reply.ts';
-import { arrayOf, textOf, elementReply, pairsOf } from './elements.ts';
+import { elementReply, expectedOfChoice, lazyReply, pairsOf, textOf } from './elements.ts';
 import { countOf } from './positions.ts';
 import { choose, chooseOne, randomRequestOf } from './random-elements.ts';
 import { cursorOf, emptyScan, scanReply } from './scan-elements.ts';
-import { removeMembers, scoredReply, scoreReply, scoresFor, scoresOf, takeMembers } from './sorted-set.ts';
+import {
+  removeMembers,
+  membersReply,
+  scoredReply,
+  scoreReply,
+  scoresFor,
+  scoresOf,
+  takeMembers,
+} from './sorted-set.ts';
 import { sortedSetRangeCommands } from './sorted-set-range-commands.ts';
 
 const addOptions: ReadonlySet<string> = new Set(['nx', 'xx', 'gt', 'lt', 'ch', 'incr']);
@@ -59,7 +67,7 @@ export const sortedSetCommands: readonly Command[] = [
     (cell, words) => {
       const names = words.slice(2).map(textOf);
       const scores = scoresFor(cell, names);
-      return arrayOf(names, (name) => scoreReply(scores.get(name)));
+      return lazyReply('array', names, (name) => scoreReply(scores.get(name)));
     },
   ),
   defineCommand(
@@ -198,5 +206,8 @@ function randomMembers(cell: KeyCell, words: Words): Reply {
   if (count === undefined)
     return members.length === 0 ? nullReply : elementReply(chooseOne(cell, members)[0]);
   const chosen = choose(cell, members, count);
-  return withPartners ? pairsOf(chosen, scoredReply) : arrayOf(chosen, ([member]) => elementReply(member));
+  return membersReply(chosen, {
+    withScores: withPartners,
+    expectedBytes: expectedOfChoice(cell, scoresOf(cell), count),
+  });
 }

@@ -1,5 +1,7 @@
 /** Commands on a range of a sorted set: `ZRANGE`, its legacy variants, and commands that count or remove members. */
 
+import type { Positioned } from '../../values/collections/collection.ts';
+import type { TreeRange } from '../../values/collections/edited-tree.ts';
 import type { ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
@@ -7,8 +9,8 @@ import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { integerOf } from '../numbers.ts';
 import { CommandError, integerReply, type Reply } from '../reply.ts';
-import { arrayOf, elementReply, pairsOf } from './elements.ts';
-import { checkRemoval, removeMembers, scoredReply, scoresOf } from './sorted-set.ts';
+import { expectedBytesOf } from './elements.ts';
+import { checkRemoval, membersReply, removeMembers, scoresOf } from './sorted-set.ts';
 import { selectionOf, type RangeKind } from './sorted-set-ranges.ts';
 
 export const sortedSetRangeCommands: readonly Command[] = [
@@ -97,8 +99,8 @@ interface RangeRequest extends Required<RangeDirection> {
 }
 
 function readRange(cell: KeyCell, words: Words, named: RangeDirection): Reply {
-  const { members, withScores } = selectedIn(cell, words, named);
-  return withScores ? pairsOf(members, scoredReply) : arrayOf(members, ([member]) => elementReply(member));
+  const { members, count, withScores } = selectedIn(cell, words, named);
+  return membersReply(members, { withScores, expectedBytes: expectedBytesOf(scoresOf(cell), count) });
 }
 
 /**
@@ -109,23 +111,40 @@ export function selectedIn(
   cell: KeyCell,
   words: Words,
   named: RangeDirection,
-): { readonly members: readonly ScoredMember[]; readonly withScores: boolean } {
+): { readonly members: Iterable<ScoredMember>; readonly count: number; readonly withScores: boolean } {
   const { kind, isReverse, withScores, offset, limit } = rangeRequestOf(words, named);
   // With `REV`, score and lexicographical bounds are given as max, then min.
   const [low, high] = isReverse && kind !== 'rank' ? [words[3], words[2]] : [words[2], words[3]];
   const selection = selectionOf(kind, low, high);
   const scores = scoresOf(cell);
-  if (offset < 0) return { members: [], withScores };
+  if (offset < 0) return { members: [], count: 0, withScores };
   const { size, elements } = scores;
   const count = limit < 0 ? Infinity : limit;
   let { start, end } = selection(scores);
-  if (!isReverse) {
-    return { members: elements.slice(start + offset, Math.min(end, start + offset + count)), withScores };
-  }
   // With `REV`, ranks count from the highest score.
-  if (kind === 'rank') [start, end] = [size - end, size - start];
-  const first = Math.max(start, end - offset - count);
-  return { members: elements.slice(first, Math.max(first, end - offset)).toReversed(), withScores };
+  if (isReverse && kind === 'rank') [start, end] = [size - end, size - start];
+  const length = Math.max(0, Math.min(end - start - offset, count));
+  const first = isReverse ? end - offset - length : start + offset;
+  return {
+    members: membersIn(elements, { start: first, end: first + length }, isReverse),
+    count: length,
+    withScores,
+  };
+}
+
+/** The number of members that are read from a large sorted set at a time. */
+const membersAtOnce = 1_024;
+
+function* membersIn(
+  elements: Positioned<ScoredMember>,
+  { start, end }: TreeRange,
+  isReverse: boolean,
+): Generator<ScoredMember> {
+  for (let done = 0; done < end - start; done += membersAtOnce) {
+    if (isReverse)
+      yield* elements.slice(Math.max(start, end - done - membersAtOnce), end - done).toReversed();
+    else yield* elements.slice(start + done, Math.min(end, start + done + membersAtOnce));
+  }
 }
 
 function rangeRequestOf(words: Words, named: RangeDirection): RangeRequest {

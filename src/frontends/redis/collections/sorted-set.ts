@@ -4,7 +4,7 @@ import { SortedSet, type ScoredMember } from '../../values/collections/sorted-se
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, nullReply, type Reply } from '../reply.ts';
-import { elementReply } from './elements.ts';
+import { elementReply, lazyReply } from './elements.ts';
 
 /** Maximum members that one command may remove from a large sorted set. Removing this many blocks the node for about half a second. */
 const removedMax = 50_000;
@@ -61,4 +61,13 @@ export function scoreReply(score: number | undefined): Reply {
 
 export function scoredReply([member, score]: ScoredMember): readonly [Reply, Reply] {
   return [elementReply(member), scoreReply(score)];
+}
+
+/** A lazy reply that lists members, with or without their scores. */
+export function membersReply(
+  members: Iterable<ScoredMember>,
+  { withScores, expectedBytes }: { readonly withScores: boolean; readonly expectedBytes: number },
+): Reply {
+  if (withScores) return lazyReply('pairs', members, scoredReply, expectedBytes);
+  return lazyReply('array', members, ([member]) => elementReply(member), expectedBytes);
 }

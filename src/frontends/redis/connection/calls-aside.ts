@@ -4,6 +4,7 @@
  */
 
 import { clientLimits } from '../../client-limits.ts';
+import type { Reservation } from '../../memory/reservation.ts';
 import type { TimeSlices } from '../../time-slices.ts';
 import { nullReply, replyBytesOf, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
@@ -49,6 +50,9 @@ export class CallsAside implements Requester {
   /** Resolves to the replies of the calls that were started. At least one call is always started. */
   async run(calls: readonly CallAside[]): Promise<readonly Reply[]> {
     const begun: PendingReply[] = [];
+    const { request } = this.session;
+    if (request !== undefined && calls.length > 1)
+      request.reservation.lumpBytes = clientLimits.replyLumpBytes;
     for (const { words, run } of calls) {
       if (this.#whole?.slices.isOver === true) await this.#whole.slices.next();
       // A transaction must not run concurrently with other calls.
@@ -69,11 +73,19 @@ export class CallsAside implements Requester {
     return begun.map(({ reply = nullReply }) => reply);
   }
 
+  reserve(): Reservation {
+    throw new Error('expected the calls to share the reservation of their request');
+  }
+
   settle(pending: PendingReply, reply: Reply): void {
     this.#queue.end(pending);
     const bytes = replyBytesOf(reply);
     this.#replyBytes += bytes;
-    pending.answer((this.#isFull ? this.#whole?.tooLong : undefined) ?? reply, bytes);
+    const refusal = this.#isFull ? this.#whole?.tooLong : undefined;
+    const { request } = this.session;
+    if (refusal !== undefined && request !== undefined)
+      request.usedBytes = Math.max(0, request.usedBytes - bytes);
+    pending.answer(refusal ?? reply, bytes);
     this.#ended++;
     // Drop finished calls, since the conflict check scans the whole queue.
     while (this.#queue.head?.running === false) this.#queue.shift();

@@ -10,6 +10,7 @@ import { refusalOfCall } from '../command-admission.ts';
 import { commandOf } from '../command-table.ts';
 import { keysOf, type Call, type Command } from '../command.ts';
 import { optionOf } from '../command-words.ts';
+import { offHeap } from '../memory/reply-builder.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, type Reply } from '../reply.ts';
 import { runAmongOthers } from '../run-call.ts';
@@ -26,21 +27,23 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
   const session = new Session({ id: 0, server, address: `${address}:0`, localAddress: '' });
   session.user = user;
   session.libraryName = client;
+  session.request = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
   const slices = new TimeSlices();
-  const encoder = new ReplyEncoder();
-  if (areTogether) return encoded(encoder, await runTogether(session, calls, slices).catch(replyOfThrown));
   // Encode each array or map reply immediately. Left as an object until it is sent, the reply would take several times as much heap.
-  const run = async (words: readonly Buffer[]): Promise<Reply> => {
-    const reply = await runOne(session, words);
-    return 'items' in reply || 'entries' in reply
-      ? { kind: 'encoded', value: encoded(encoder, reply) }
-      : reply;
-  };
-  const running = calls.map((words) => ({ words, run: () => run(words) }));
-  for (const reply of await new CallsAside(session, { tooLong, notRead, slices }).run(running)) {
+  const running = calls.map((words) => ({
+    words,
+    run: async () => offHeap(await runOne(session, words), 2),
+  }));
+  const replies = areTogether
+    ? [await runTogether(session, calls, slices).catch(replyOfThrown)]
+    : await new CallsAside(session, { tooLong, notRead, slices }).run(running);
+  const encoder = new ReplyEncoder();
+  for (const reply of replies) {
     encoder.encode(reply, 2);
     if (slices.isOver) await slices.next();
   }
+  // The caller converts the replies to JSON, which takes about two more copies.
+  request.reservation?.resize(3 * encoder.pendingBytes);
   return Buffer.concat(encoder.take());
 }
 
@@ -64,13 +67,6 @@ function mayChange(words: readonly Buffer[]): boolean {
   return (
     !(command.flags.includes('readonly') && command.script === undefined) && !reporting.has(command.name)
   );
-}
-
-function encoded(encoder: ReplyEncoder, reply: Reply): Buffer {
-  encoder.encode(reply, 2);
-  const bytes = Buffer.concat(encoder.take());
-  encoder.rewind();
-  return bytes;
 }
 
 const notRead = errorReply(

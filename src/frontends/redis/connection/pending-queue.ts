@@ -14,6 +14,7 @@
 
 import { limits } from '../../../core/limits.ts';
 import type { Token } from '../../../core/ring/token.ts';
+import type { ReplyTurn } from '../../memory/reservation.ts';
 import type { PendingReply } from './pending-reply.ts';
 
 export class PendingQueue {
@@ -130,6 +131,29 @@ export class PendingQueue {
       if (isWrite || pending.access === 'write') return true;
     }
     return false;
+  }
+}
+
+/** The turn of a request to send its reply, which comes when the request reaches the head of its queue. */
+export class TurnInQueue implements ReplyTurn {
+  readonly #pending: PendingReply;
+  readonly #queue: PendingQueue;
+  readonly #checkSoon: () => void;
+
+  /** `checkSoon` makes the connection call `PendingReply.onTurn` of its oldest request, if the client is reading. */
+  constructor(pending: PendingReply, queue: PendingQueue, checkSoon: () => void) {
+    this.#pending = pending;
+    this.#queue = queue;
+    this.#checkSoon = checkSoon;
+  }
+
+  get isInTurn(): boolean {
+    return this.#queue.head === this.#pending;
+  }
+
+  whenInTurn(callback: () => void): void {
+    this.#pending.onTurn = callback;
+    this.#checkSoon();
   }
 }
 

@@ -4,6 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import { found, holdReads, holdWrites } from '../../../../test/support/frontends/held-operations.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { budgetOf } from '../../../../test/support/frontends/reply-budgets.ts';
 import { createDeferred } from '../../../core/open-promise.ts';
 
 /** Waits until sent bytes have passed through the kernel. */
@@ -142,7 +143,7 @@ test('a client that closes its side still gets all replies', async (context) => 
 });
 
 test('a large value that does not fit behind a slow reply is read again later', async (context) => {
-  const harness = await startRedisHarness(context, { limits: { outputBytesMax: 300_000 } });
+  const harness = await startRedisHarness(context, { replyBudget: budgetOf(2_400_000) });
   const slow = createDeferred<void>();
   const reads: string[] = [];
   harness.node.read = async ({ key }) => {

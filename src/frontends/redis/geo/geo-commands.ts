@@ -260,6 +260,9 @@ function storeFound(wanted: Search, { source, target, isDistance, event }: Stori
   return integerReply(scores.size);
 }
 
+/** The heap that a search result takes, with its reply. */
+const foundHeapBytes = 512;
+
 function foundIn(cell: KeyCell, wanted: Search): readonly Found[] {
   if (cell.as('zset') === undefined) return [];
   const { area, order, count, isAny } = wanted;
@@ -270,6 +273,7 @@ function foundIn(cell: KeyCell, wanted: Search): readonly Found[] {
     const distance = distanceBetween(centre, place);
     if (isWithin(area, { centre, place, distance })) found.push({ ...place, member, score, distance });
     if (isAny && found.length === count) break;
+    if (found.length % 1_024 === 0) cell.operation.meter?.reserveWork(found.length * foundHeapBytes);
   }
   // `COUNT` returns the nearest members, unless `ANY` is given.
   if (order !== undefined || (count < Infinity && !isAny)) {

@@ -12,6 +12,7 @@ import type { Access } from '../../access/access.ts';
 import { Users } from '../../access/users.ts';
 import { regionLimits } from '../../../replica/regions/region-limits.ts';
 import { packed, unpacked } from '../../forwarded-content.ts';
+import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
 import type { Call } from '../command.ts';
 import { commandOf } from '../command-table.ts';
 import { CallsAside, type CallAside } from '../connection/calls-aside.ts';
@@ -59,7 +60,11 @@ export function serveDistantCalls(server: ServerView): void {
     const words = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
     const session = sessionOf(view, head, client);
     // `run` stops starting calls once the replies are too large. The sending node resends the calls that got no reply.
-    const answered = await new CallsAside(session).run(callsIn(session, head, words));
+    const account = new ReplyAccount(server.replyBudget);
+    session.request = { reservation: new Reservation(account, alwaysInTurn), order: 0, usedBytes: 0 };
+    const answered = await new CallsAside(session)
+      .run(callsIn(session, head, words))
+      .finally(() => account.close());
     const replies = encodedReplies(encoder, answered, head);
     const changed = [...(session.changed ?? [])].slice(0, changesToldMax);
     const answer: AnswersHead = {

@@ -1,5 +1,6 @@
 /** `DUMP` and `RESTORE`, which serialise and deserialise values in a format that is compatible with Redis. */
 
+import { storedBytesOf } from '../../values/key-value.ts';
 import type { Command } from '../command.ts';
 import { instantOf, optionOf, quotedOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
@@ -14,15 +15,22 @@ export const dumpCommands: readonly Command[] = [
     'dump key',
     'generic readonly 2.6.0 nondeterministic_output',
     'Serialises a value in the format of Redis, without its expiry or content type.',
-    ({ value }) => (value === undefined ? nullReply : { kind: 'bulk', value: dumpOf(value) }),
+    dump,
   ),
   defineCommand(
     'restore key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     'generic write 2.6.0 denyoom @dangerous',
     'Creates a key from a DUMP payload produced by this store or by Redis. The TTL is in milliseconds; 0 means no expiry.',
-    { mayWake: ([, , , dump]) => isAwaitedType(dump?.[0] ?? 0), onKey: restore },
+    { mayWake: ([, , , payload]) => isAwaitedType(payload?.[0] ?? 0), onKey: restore },
   ),
 ];
+
+function dump({ value, operation }: KeyCell): Reply {
+  if (value === undefined) return nullReply;
+  // The payload is copied twice while it is assembled.
+  if (value.kind !== 'string' && value.isLong) operation.meter?.reserveWork(2 * storedBytesOf(value));
+  return { kind: 'bulk', value: dumpOf(value) };
+}
 
 /** Runs `RESTORE`, and adds the key name to any error. A user who moves many keys from Redis with `MIGRATE` sees only the error text. */
 function restore(cell: KeyCell, words: Words): Reply {

@@ -27,7 +27,10 @@ const expiringHashType = 24;
 export function dumpOf(value: KeyValue): Buffer {
   const hasExpiries = value.kind === 'hash' && value.hasExpiries;
   const parts: Buffer[] = [Buffer.of(hasExpiries ? expiringHashType : types[value.kind])];
+  let joined = 1;
   const add = (...words: readonly (Uint8Array | BinaryText)[]): void => {
+    // Each buffer takes more heap than a typical element has bytes, so they are joined regularly.
+    if (parts.length - joined > 1_024) joined = parts.push(Buffer.concat(parts.splice(joined)));
     for (const word of words) parts.push(lengthBytes(word.length), Buffer.from(word as string, 'latin1'));
   };
   switch (value.kind) {

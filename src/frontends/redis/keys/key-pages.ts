@@ -1,6 +1,5 @@
 /** Lists the keys of the cluster page by page, as a client sees them. Like a read, each page needs a quorum of R replicas. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { literalStartOf, matchesGlob } from '../../../core/glob.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { Token } from '../../../core/ring/token.ts';
@@ -11,6 +10,7 @@ import type {
   ScanRequest,
 } from '../../../replica/requests/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
+import { nextSlice } from '../../time-slices.ts';
 import { slotOf } from '../cluster/cluster-slots.ts';
 import { nameIn, storedKeyOf } from '../database.ts';
 import type { KeyListing, KeyQuery } from '../key-cell.ts';
@@ -40,7 +40,7 @@ export async function listKeys(session: Session, { cursor, pattern, count }: Key
     for (const key of liveKeys(session, ownOf(session, page.entries), pattern))
       if (session.mayRead(key)) keys.push(key);
     [from, cutsGroups] = [page.next, true];
-    if (from !== undefined) await nextTurn();
+    if (from !== undefined) await nextSlice();
   }
   return { keys, cursor: scanPlaces.cursorOf(from) };
 }
@@ -100,7 +100,7 @@ export async function* pagesOf(
       of === 'all' ? session.has((user) => user.mayRead(key)) : session.mayRead(key);
     yield session.mayReadAll ? own : own.filter(({ key }) => mayRead(key));
     from = page.next;
-    if (from !== undefined) await nextTurn();
+    if (from !== undefined) await nextSlice();
   }
 }
 

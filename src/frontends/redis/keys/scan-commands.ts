@@ -225,6 +225,7 @@ function scanOptionsOf(words: Words): ScanOptions {
 
 async function keys(session: Session, words: Words): Promise<Reply> {
   const found: Uint8Array[] = [];
+  await session.server.nextSlice?.();
   for await (const entries of pagesOf(session, { prefix: prefixOf(session, words[1]) })) {
     found.push(...liveKeys(session, entries, words[1]));
     if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeys();

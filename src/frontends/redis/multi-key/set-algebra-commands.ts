@@ -2,24 +2,26 @@
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
-import { arrayOf, elementReply } from '../collections/elements.ts';
+import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
 import { countOf } from '../collections/positions.ts';
 import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
-import { CommandError, integerReply, type Reply } from '../reply.ts';
+import { CommandError, integerReply } from '../reply.ts';
 import { replaceValue } from './moving-commands.ts';
 import { membersOf } from '../collections/set-commands.ts';
 
-type Combine = (sets: readonly MemberSet[]) => Set<BinaryText>;
+/** Computes a union, intersection or difference. It first passes the sets whose members it will hold in memory to `reserve`. */
+type Combine = (sets: readonly MemberSet[], reserve: (held: readonly MemberSet[]) => void) => Set<BinaryText>;
 
 /** The batch size for member lookups in a large set. The B+tree pages that a batch needs are fetched together. */
 const lookedForAtOnce = 1_024;
 
 export const setAlgebraCommands: readonly Command[] = [
   ...combining('sinter', 'Returns the intersection of sets.', common),
-  ...combining('sunion', 'Returns the union of sets.', (sets) => {
+  ...combining('sunion', 'Returns the union of sets.', (sets, reserve) => {
+    reserve(sets);
     const all = new Set<BinaryText>();
     for (const members of sets) for (const member of members.keys()) all.add(member);
     return all;
@@ -27,7 +29,8 @@ export const setAlgebraCommands: readonly Command[] = [
   ...combining(
     'sdiff',
     'Returns the members of the first set that are in none of the other sets.',
-    ([first, ...others]) => {
+    ([first, ...others], reserve) => {
+      reserve(first === undefined ? [] : [first]);
       let left = new Set(first?.keys());
       for (const members of others) left = new Set(without([...left], members));
       return left;
@@ -39,30 +42,30 @@ export const setAlgebraCommands: readonly Command[] = [
     'Returns the size of the intersection of sets, up to a limit.',
     (cell, words) => {
       const { keys, limit } = withLimit(countedKeysOf(words, 1));
-      return integerReply(Math.min(common(keys.map((key) => membersOf(cell.beside(key)))).size, limit));
+      return integerReply(Math.min(combined(cell, keys, common).size, limit));
     },
   ),
 ];
 
+function combined(cell: KeyCell, keys: Words, combine: Combine): Set<BinaryText> {
+  const sets = keys.map((key) => membersOf(cell.beside(key)));
+  return combine(sets, (held) => reserveElements(cell, held));
+}
+
 function combining(name: string, summary: string, combine: Combine): readonly Command[] {
-  const setsOf = (cell: KeyCell, keys: Words): readonly MemberSet[] =>
-    keys.map((key) => membersOf(cell.beside(key)));
   return [
     defineCommand(
       `${name} key [key ...]`,
       'set readonly 1.0.0 nondeterministic_output_order',
       summary,
-      (cell, words): Reply => {
-        const found = arrayOf(combine(setsOf(cell, words.slice(1))), elementReply);
-        return found.kind === 'array' ? { kind: 'set', items: found.items } : found;
-      },
+      (cell, words) => lazyReply('set', combined(cell, words.slice(1), combine), elementReply),
     ),
     defineCommand(
       `${name}store destination key [key ...]`,
       'set write 1.0.0 denyoom',
       `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
       (cell, words) => {
-        const members = combine(setsOf(cell, words.slice(2)));
+        const members = combined(cell, words.slice(2), combine);
         cell.during(`${name}store`, () => replaceValue(cell, MemberSet.of(members)));
         return integerReply(members.size);
       },
@@ -70,8 +73,9 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
   ];
 }
 
-function common(sets: readonly MemberSet[]): Set<BinaryText> {
+function common(...[sets, reserve]: Parameters<Combine>): Set<BinaryText> {
   const [smallest = new MemberSet(), ...others] = sets.toSorted((left, right) => left.size - right.size);
+  reserve([smallest]);
   let found = [...smallest.keys()];
   for (const members of others) found = within(found, members);
   return new Set(found);

@@ -8,7 +8,7 @@
 
 import { List } from '../../values/collections/list.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
-import { arrayOf, elementReply } from '../collections/elements.ts';
+import { elementReply, lazyReply, reserveElements } from '../collections/elements.ts';
 import type { Command, CommandKeys } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
@@ -75,7 +75,7 @@ function sort(cell: KeyCell, words: Words): Reply {
   const chosen = sorted.slice(start, count < 0 ? undefined : start + count);
   const shown =
     get.length === 0 ? chosen : chosen.flatMap((element) => get.map((of) => valueFor(cell, of, element)));
-  if (store === undefined) return arrayOf(shown, elementReply);
+  if (store === undefined) return lazyReply('array', shown, elementReply);
   const target = cell.beside(store);
   const items = shown.map((item) => item ?? '');
   target.during('sortstore', () => replaceValue(target, new List(items)));
@@ -90,6 +90,7 @@ function isSorting(by: Buffer | undefined): boolean {
 /** Returns the elements in their stored order. `DESC` reverses this order only for a sorted set. */
 function elementsOf(cell: KeyCell, { isDescending }: Request): BinaryText[] {
   const { value } = cell;
+  if (value !== undefined && value.kind !== 'string') reserveElements(cell, [value]);
   switch (value?.kind) {
     case undefined:
       return [];

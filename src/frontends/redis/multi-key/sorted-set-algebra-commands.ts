@@ -1,9 +1,9 @@
 /** Intersections, unions and differences of sorted sets, their `…STORE` variants, and `ZRANGESTORE`. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
-import { arrayOf, elementReply, pairsOf } from '../collections/elements.ts';
+import { reserveElements, reserveTaken } from '../collections/elements.ts';
 import { SortedSet } from '../../values/collections/sorted-set.ts';
-import { scoredReply } from '../collections/sorted-set.ts';
+import { membersReply, scoresOf } from '../collections/sorted-set.ts';
 import { selectedIn } from '../collections/sorted-set-range-commands.ts';
 import type { Command, CommandKeys } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
@@ -67,6 +67,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'Returns the size of the intersection of sorted sets, up to a limit.',
     (cell, words) => {
       const { keys, limit } = withLimit(inputKeysOf(words, 1));
+      reserveInputs(cell, keys);
       const [first = new Map<BinaryText, number>(), ...others] = keys.map((key) =>
         scoresIn(cell.beside(key), 1),
       );
@@ -80,8 +81,10 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'Like ZRANGE, but stores the result in a key. Returns the number of members.',
     (cell, words) => {
       const range = [...words.slice(0, 1), ...words.slice(2)];
-      const { members, withScores } = selectedIn(cell.beside(words[2] ?? none), range, {});
+      const source = cell.beside(words[2] ?? none);
+      const { members, count, withScores } = selectedIn(source, range, {});
       if (withScores) throw syntaxError();
+      reserveTaken(cell, scoresOf(source), count);
       return store(cell, new Map(members), 'zrangestore');
     },
   ),
@@ -90,6 +93,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
 function combining(name: string, summary: string, combine: Combine): readonly Command[] {
   const options = name === 'zdiff' ? '' : ' [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]';
   const combined = (cell: KeyCell, { keys, weights, aggregate }: Request): Scores => {
+    reserveInputs(cell, keys);
     const sets = keys.map((key, index) => scoresIn(cell.beside(key), weights[index] ?? 1));
     return combine(sets, aggregate);
   };
@@ -101,8 +105,7 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
       (cell, words): Reply => {
         const request = requestOf(words, { at: 1, isWeighted: name !== 'zdiff', isStoring: false });
         const members = new SortedSet(combined(cell, request));
-        if (request.withScores) return pairsOf(members, scoredReply);
-        return arrayOf(members, ([member]) => elementReply(member));
+        return membersReply(members, { withScores: request.withScores, expectedBytes: 0 });
       },
     ),
     defineCommand(
@@ -118,6 +121,15 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
       },
     ),
   ];
+}
+
+/** Reserves the heap for a copy of each input, and for a result that is as large as all of them. */
+function reserveInputs(cell: KeyCell, keys: Words): void {
+  const inputs = keys.flatMap((key) => {
+    const { value } = cell.beside(key);
+    return value?.kind === 'set' || value?.kind === 'zset' ? [value] : [];
+  });
+  reserveElements(cell, [...inputs, ...inputs]);
 }
 
 function store(cell: KeyCell, scores: Scores, event: string): Reply {

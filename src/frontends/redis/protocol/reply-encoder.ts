@@ -12,7 +12,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { valueBytesOf } from '../../../core/record/record-value.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
 import { doubleText } from '../numbers.ts';
-import type { ProtocolVersion, Reply } from '../reply.ts';
+import { wholeReplyOf, type ProtocolVersion, type Reply, type ReplyShape } from '../reply.ts';
 
 /** These limits are copied into constants, because a lookup in the large `clientLimits` object takes longer than writing a short reply. */
 const { redisCopiedReplyBytesMax: copiedBytesMax, redisOutputSlabBytes: slabBytes } = clientLimits;
@@ -55,6 +55,11 @@ export class ReplyEncoder {
         return this.#bulk(reply.value);
       case 'encoded':
         return this.#bytes(reply.value);
+      case 'chunks':
+        for (const chunk of reply.chunks) this.#bytes(chunk);
+        return;
+      case 'lazy':
+        return this.encode(wholeReplyOf(reply), protocol);
       case 'found':
         return reply.record === undefined ? this.#bulk(reply.version.value) : this.#valueOf(reply.record);
       case 'simple':
@@ -83,11 +88,8 @@ export class ReplyEncoder {
       case 'verbatim':
         return this.#verbatim(Buffer.from(reply.text, 'utf8'), protocol);
       case 'array':
-        this.#head(0x2a, reply.items.length);
-        for (const item of reply.items) this.encode(item, protocol);
-        return;
       case 'set':
-        this.#head(protocol === 3 ? 0x7e : 0x2a, reply.items.length);
+        this.encodeHead(reply.kind, reply.items.length, protocol);
         for (const item of reply.items) this.encode(item, protocol);
         return;
       case 'push':
@@ -96,14 +98,6 @@ export class ReplyEncoder {
         return;
       case 'several':
         for (const one of reply.replies) this.encode(one, protocol);
-        return;
-      case 'pairs':
-        this.#head(0x2a, reply.entries.length * (protocol === 3 ? 1 : 2));
-        for (const [first, second] of reply.entries) {
-          if (protocol === 3) this.#head(0x2a, 2);
-          this.encode(first, protocol);
-          this.encode(second, protocol);
-        }
         return;
       case 'nested-map':
         this.#head(protocol === 3 ? 0x25 : 0x2a, reply.entries.length);
@@ -114,12 +108,26 @@ export class ReplyEncoder {
         }
         return;
       case 'map':
-        this.#head(protocol === 3 ? 0x25 : 0x2a, reply.entries.length * (protocol === 3 ? 1 : 2));
+      case 'pairs':
+        this.encodeHead(reply.kind, 2 * reply.entries.length, protocol);
         for (const [name, value] of reply.entries) {
-          this.encode(name, protocol);
+          this.encodeItem(reply.kind, 0, name, protocol);
           this.encode(value, protocol);
         }
     }
+  }
+
+  /** Appends the header of an aggregate. Each name and each value of a map or of pairs counts as one item. */
+  encodeHead(shape: ReplyShape, items: number, protocol: ProtocolVersion): void {
+    if (protocol === 2 || shape === 'array') this.#head(0x2a, items);
+    else if (shape === 'set') this.#head(0x7e, items);
+    else this.#head(shape === 'map' ? 0x25 : 0x2a, items / 2);
+  }
+
+  /** Appends the item at position `index` of an aggregate. */
+  encodeItem(shape: ReplyShape, index: number, item: Reply, protocol: ProtocolVersion): void {
+    if (shape === 'pairs' && protocol === 3 && index % 2 === 0) this.#head(0x2a, 2);
+    this.encode(item, protocol);
   }
 
   /** Returns the bytes encoded since the last call, in order. The chunks remain valid until `rewind` is called. */

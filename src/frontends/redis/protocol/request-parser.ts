@@ -24,6 +24,9 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const nothing: Buffer = Buffer.alloc(0);
 
+/** A request with at most this many arguments is parsed without asking `admits`. */
+const freeArgumentsMax = 64;
+
 export class RequestParser {
   readonly #limits: RequestLimits;
   readonly #plain: PlainCommandReader;
@@ -50,7 +53,16 @@ export class RequestParser {
    */
   lastRefusal: string | undefined = undefined;
 
-  constructor(limits: RequestLimits) {
+  /** Whether the current request has many arguments, and has not been admitted yet. */
+  isAwaitingAdmission = false;
+  readonly #admits: (count: number) => boolean;
+
+  /**
+   * Each parsed argument takes heap. So before the arguments of a long request are parsed, `admits` is called with their number. If it
+   * returns false, `next` returns undefined, and asks again at its next call.
+   */
+  constructor(limits: RequestLimits, admits: (count: number) => boolean = () => true) {
+    this.#admits = admits;
     this.#limits = limits;
     this.#plain = new PlainCommandReader(limits);
   }
@@ -112,6 +124,11 @@ export class RequestParser {
         if (count > this.#limits.argumentsMax) throw new ProtocolError('invalid multibulk length');
         if (count <= 0) continue;
         this.#missing = count;
+        this.isAwaitingAdmission = count > freeArgumentsMax;
+      }
+      if (this.isAwaitingAdmission) {
+        if (!this.#admits(this.#missing)) return undefined;
+        this.isAwaitingAdmission = false;
       }
       if (!this.#readArguments()) return undefined;
       const taken = this.#arguments;
@@ -122,6 +139,12 @@ export class RequestParser {
       this.#refusal = undefined;
       return taken;
     }
+  }
+
+  /** Refuses the request that awaits admission. Its arguments are skipped, and it is returned with `lastRefusal` set to `error`. */
+  refuse(error: string): void {
+    this.isAwaitingAdmission = false;
+    this.#refusal = error;
   }
 
   /** Reads arguments until the request is complete. Returns false if more bytes are needed. */

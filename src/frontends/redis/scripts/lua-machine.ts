@@ -42,6 +42,7 @@ interface LuaExports extends LuaApi {
   readonly iterationsLeft: { value: number };
   readonly lua_newthread: (state: number) => number;
   readonly lua_sethook: (state: number, hook: number, mask: number, count: number) => void;
+  readonly lua_gc: (state: number, what: number, data: number) => number;
   readonly lua_yield: (state: number, results: number) => number;
   readonly malloc: (bytes: number) => number;
   readonly free: (start: number) => void;
@@ -74,6 +75,8 @@ const emptyPage = Buffer.alloc(pageBytes);
 const longCopyBytes = pageBytes;
 /** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
 const countMask = 8;
+/** `LUA_GCCOUNT`: makes `lua_gc` return the size of Lua's heap. */
+const countKibibytes = 3;
 /**
  * The byte offset of `nCcalls` in a `lua_State` (lstate.h of Lua 5.1). That field counts the nested C calls. The next field, `baseCcalls`,
  * holds the value that `nCcalls` had when the thread was resumed. The thread can yield only if `nCcalls` does not exceed `baseCcalls`.
@@ -208,6 +211,13 @@ export class LuaMachine {
   /** Whether a run has grown the memory. WebAssembly memory cannot shrink, so it is freed only when the VM is discarded. */
   get hasGrown(): boolean {
     return this.#memory.bytes.length > this.#initialBytes;
+  }
+
+  /** The memory that the current run occupies. */
+  get usedBytes(): number {
+    return this.hasGrown
+      ? this.#memory.bytes.length
+      : 1024 * this.#lua.lua_gc(this.#threadState, countKibibytes, 0);
   }
 
   #callHost(state: number): number {

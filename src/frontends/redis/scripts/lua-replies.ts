@@ -3,8 +3,10 @@
  * https://redis.io/docs/latest/develop/programmability/lua-api/#data-type-conversion
  */
 
+import type { OperationMeter } from '../memory/operation-meter.ts';
+import { ReplyBuilder } from '../memory/reply-builder.ts';
 import { doubleText } from '../numbers.ts';
-import { arrayReply, type ProtocolVersion, type Reply } from '../reply.ts';
+import { arrayReply, wholeReplyOf, type LazyReply, type ProtocolVersion, type Reply } from '../reply.ts';
 import type { LuaStack } from './lua-stack.ts';
 import type { WholeNumber } from '../../values/whole-number.ts';
 
@@ -20,6 +22,10 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
     case 'bulk':
     case 'encoded':
       return stack.push(reply.value);
+    case 'chunks':
+      return stack.push(Buffer.concat(reply.chunks));
+    case 'lazy':
+      return pushLazy(stack, reply, protocol);
     case 'found':
       return stack.push(reply.version.value);
     case 'text':
@@ -80,10 +86,10 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
 
 /**
  * Pops the top value and converts it to a reply. Throws `LuaError` for tables that are nested too deeply. A Lua boolean becomes a boolean
- * reply only if the script has selected RESP3.
+ * reply only if the script has selected RESP3. Large arrays are encoded as they are converted, and charged to `meter`.
  */
-export function popReply(stack: LuaStack, protocol: ProtocolVersion): Reply {
-  const reply = replyOnTop(stack, protocol);
+export function popReply(stack: LuaStack, protocol: ProtocolVersion, meter?: OperationMeter): Reply {
+  const reply = replyOnTop(stack, protocol, meter);
   stack.pop();
   return reply;
 }
@@ -104,7 +110,24 @@ function pushList(stack: LuaStack, items: readonly Reply[], protocol: ProtocolVe
   }
 }
 
-function replyOnTop(stack: LuaStack, protocol: ProtocolVersion): Reply {
+/** Pushes the items of a lazy reply as they are produced, so that only Lua's memory holds them all. */
+function pushLazy(stack: LuaStack, reply: LazyReply, protocol: ProtocolVersion): void {
+  const { shape, elements, itemsOf } = reply;
+  if (protocol === 3 && shape !== 'array') return pushReply(stack, wholeReplyOf(reply), protocol);
+  stack.pushTable();
+  let count = 0;
+  const append = (item: Reply): void => {
+    pushReply(stack, item, protocol);
+    stack.setItem(-2, ++count);
+  };
+  for (const element of elements) {
+    const items = itemsOf(element);
+    if ('kind' in items) append(items);
+    else for (const item of items) append(item);
+  }
+}
+
+function replyOnTop(stack: LuaStack, protocol: ProtocolVersion, meter?: OperationMeter): Reply {
   switch (stack.typeAt(-1)) {
     case 'string':
       return { kind: 'bulk', value: stack.bytesAt(-1) };
@@ -116,7 +139,7 @@ function replyOnTop(stack: LuaStack, protocol: ProtocolVersion): Reply {
       if (protocol === 3) return { kind: 'boolean', value: stack.booleanAt(-1) };
       return stack.booleanAt(-1) ? { kind: 'integer', value: 1 } : { kind: 'null' };
     case 'table':
-      return replyOfTable(stack, protocol);
+      return replyOfTable(stack, protocol, meter);
     default:
       return { kind: 'null' };
   }
@@ -128,7 +151,7 @@ function wholeOf(value: number): WholeNumber {
   return Math.abs(value) < 2 ** 63 ? BigInt(value) : -(2n ** 63n);
 }
 
-function replyOfTable(stack: LuaStack, protocol: ProtocolVersion): Reply {
+function replyOfTable(stack: LuaStack, protocol: ProtocolVersion, meter: OperationMeter | undefined): Reply {
   stack.reserve();
   const error = fieldOf(stack, 'err', 'string', () => stack.textAt(-1));
   if (error !== undefined) return { kind: 'error', text: error, encoding: 'latin1' };
@@ -142,20 +165,20 @@ function replyOfTable(stack: LuaStack, protocol: ProtocolVersion): Reply {
     fieldOf(stack, 'string', 'string', () => stack.bytesAt(-1).toString()),
   );
   if (verbatim !== undefined) return { kind: 'verbatim', text: verbatim };
-  const entries = fieldOf(stack, 'map', 'table', () => entriesOnTop(stack, protocol));
-  if (entries !== undefined) return { kind: 'map', entries };
-  const members = fieldOf(stack, 'set', 'table', () => entriesOnTop(stack, protocol).map(([name]) => name));
-  if (members !== undefined) return { kind: 'set', items: members };
+  const aggregate =
+    fieldOf(stack, 'map', 'table', () => aggregateOnTop(stack, 'map', protocol, meter)) ??
+    fieldOf(stack, 'set', 'table', () => aggregateOnTop(stack, 'set', protocol, meter));
+  if (aggregate !== undefined) return aggregate;
 
   // The first nil ends an array.
-  const items: Reply[] = [];
-  for (;;) {
-    stack.getItem(-1, items.length + 1);
+  const items = new ReplyBuilder('array', meter);
+  for (let position = 1; ; position++) {
+    stack.getItem(-1, position);
     if (stack.typeAt(-1) === 'nil') break;
-    items.push(popReply(stack, protocol));
+    items.add(popReply(stack, protocol, meter));
   }
   stack.pop();
-  return { kind: 'array', items };
+  return items.finish();
 }
 
 /** Reads a field of the table on top of the stack. Returns undefined unless the field has the given type. */
@@ -172,13 +195,21 @@ function fieldOf<Value>(
   return value;
 }
 
-function entriesOnTop(stack: LuaStack, protocol: ProtocolVersion): (readonly [Reply, Reply])[] {
+/** Converts the table on top of the stack to a map of its keys and values, or to the set of its keys. */
+function aggregateOnTop(
+  stack: LuaStack,
+  shape: 'map' | 'set',
+  protocol: ProtocolVersion,
+  meter: OperationMeter | undefined,
+): Reply {
   stack.reserve();
-  const entries: (readonly [Reply, Reply])[] = [];
+  const items = new ReplyBuilder(shape, meter);
   stack.push(undefined);
   while (stack.next(-2)) {
-    const value = popReply(stack, protocol);
-    entries.push([replyOnTop(stack, protocol), value]);
+    const value = shape === 'map' ? replyOnTop(stack, protocol, meter) : undefined;
+    stack.pop();
+    items.add(replyOnTop(stack, protocol, meter));
+    if (value !== undefined) items.add(value);
   }
-  return entries;
+  return items.finish();
 }

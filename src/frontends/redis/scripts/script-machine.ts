@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import type { Parts } from '../../../core/parts.ts';
 import { keysOf, type Command } from '../command.ts';
 import type { KeyCell } from '../key-cell.ts';
+import type { OperationMeter } from '../memory/operation-meter.ts';
 import { doubleText } from '../numbers.ts';
 import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../reply.ts';
 import { isRefusalOfCommand } from '../store-replies.ts';
@@ -55,6 +56,8 @@ const dump = 4;
 const thread = 5;
 /** The first byte of Lua bytecode. No source text starts with it. */
 const bytecodeMark = 0x1b;
+/** A paused script reserves memory for its VM only if it uses more than this. */
+const unreservedBytesMax = 1024 * 1024;
 
 export class ScriptMachine {
   readonly #commandOf: FindCommand;
@@ -97,13 +100,16 @@ export class ScriptMachine {
 
   /** Runs a script. Throws `CommandError` if the script was aborted. */
   *run(call: ScriptCall, cell: KeyCell, script: LoadableScript): Parts<Reply> {
+    const { meter } = cell.operation;
     this.#running = { call, cell };
     this.#protocol = 2;
     this.#json.settings = { ...jsonDefaults };
     ending(() => this.#begin(call, cell, script));
     for (;;) {
       const code = ending(() => this.lua.resume());
-      if (code !== 'paused') return ending(() => this.#replyAfter(code, call.script));
+      if (code !== 'paused') return ending(() => this.#replyAfter(code, call.script, meter));
+      // Other scripts run during the pause, each in a VM of its own.
+      if (this.lua.usedBytes > unreservedBytesMax) meter?.reserveWork(this.lua.usedBytes);
       yield;
     }
   }
@@ -124,12 +130,12 @@ export class ScriptMachine {
     }
   }
 
-  #replyAfter(code: number, { sha }: Script): Reply {
+  #replyAfter(code: number, { sha }: Script, meter: OperationMeter | undefined): Reply {
     const { thread: own } = this.lua;
     if (code === outOfMemoryCode) throw outOfMemory();
     if (code === 0) {
       own.top = 1;
-      return popReply(own, this.#protocol);
+      return popReply(own, this.#protocol, meter);
     }
     if (code === yields) own.push('attempt to yield outside a coroutine');
     const stack = this.lua.main;

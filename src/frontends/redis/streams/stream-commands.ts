@@ -11,7 +11,7 @@ import {
 } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
 import { integerIn } from '../../values/whole-number.ts';
-import { arrayOf, textOf } from '../collections/elements.ts';
+import { arrayOf, expectedBytesOf, lazyReply, textOf } from '../collections/elements.ts';
 import type { Command } from '../command.ts';
 import { optionOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
@@ -207,7 +207,12 @@ function range(cell: KeyCell, words: Words, direction: 'forward' | 'backward'): 
     direction === 'forward'
       ? { start: all.start, end: Math.min(all.end, all.start + count) }
       : { start: Math.max(all.start, all.end - count), end: all.end };
-  return arrayOf(stream.walk(part, direction), entryReply);
+  return lazyReply(
+    'array',
+    stream.walk(part, direction),
+    entryReply,
+    expectedBytesOf(stream, part.end - part.start),
+  );
 }
 
 function setId(cell: KeyCell, words: Words): Reply {

@@ -1,5 +1,6 @@
 /** Commands on whole strings, other than `SET`: `GET`, `SETNX`, `GETDEL`, `MGET` and others. */
 
+import { lazyReply } from '../collections/elements.ts';
 import { type Command } from '../command.ts';
 import {
   expiryOf,
@@ -11,7 +12,7 @@ import {
 } from '../command-words.ts';
 import { defineCommand, type Version } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
-import { arrayReply, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
+import { integerReply, nullReply, okReply, type Reply } from '../reply.ts';
 import { holds, setCommand, setManyCommand } from './set-command.ts';
 import { setString, stringReply } from './string-cell.ts';
 
@@ -150,11 +151,10 @@ function deleteIf(cell: KeyCell, words: Words): Reply {
 }
 
 function getSeveral(cell: KeyCell, words: Words): Reply {
-  const values = words.slice(1).map((key) => {
-    const each = cell.beside(key);
+  return lazyReply('array', words.slice(1), (key) => {
+    const each = cell.peek(key);
     return each.value?.kind === 'string' ? stringReply(each) : nullReply;
   });
-  return arrayReply(values);
 }
 
 function setSeveral(cell: KeyCell, words: Words): Reply {

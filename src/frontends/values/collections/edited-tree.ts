@@ -4,7 +4,7 @@
  */
 
 import { noPages, PageTree, type KeyEdit } from '../../../core/pages/page-tree.ts';
-import type { Entry } from '../../../core/pages/page.ts';
+import { valueLength, type Entry } from '../../../core/pages/page.ts';
 import { hashBytes, keyOfName } from '../../../core/pages/tree-keys.ts';
 import { bytesOf, textFrom, textOf, type BinaryText } from '../text-codec.ts';
 
@@ -29,6 +29,8 @@ export const hashedNames: Keys = { keyOf: keyOfName, nameStart: hashBytes };
 const knownMax = 1_024;
 /** The number of entries that an iteration reads at a time. */
 const walkEntries = 1_024;
+/** A batch of an iteration is cut short once its values exceed this size. */
+const walkBytes = 512 * 1024;
 
 export class EditedTree {
   #held: PageTree;
@@ -163,15 +165,22 @@ const noValue = new Uint8Array(0);
 
 /** The entries in a range of positions, in batches. */
 export function* entriesIn(tree: PageTree, start = 0, end = tree.length): Generator<readonly Entry[]> {
-  for (let from = start; from < end; from += walkEntries)
-    yield tree.slice(from, Math.min(from + walkEntries, end), from + walkEntries < end ? 'ahead' : undefined);
+  for (let from = start; from < end; from += walkEntries) {
+    const to = Math.min(from + walkEntries, end);
+    let rest = tree.slice(from, to, to < end ? 'ahead' : undefined);
+    while (rest.length > 0) {
+      const count = fittingIn(rest, walkBytes);
+      yield count === rest.length ? rest : rest.slice(0, count);
+      rest = rest.slice(count);
+    }
+  }
 }
 
 /** The number of leading entries whose values total at most `bytesMax`. The first entry is always included, whatever its size. */
 function fittingIn(entries: readonly (Entry | undefined)[], bytesMax: number): number {
   let bytes = 0;
   const end = entries.findIndex((entry, index) => {
-    if (entry !== undefined && 'length' in entry.value) bytes += entry.value.length;
+    if (entry !== undefined) bytes += valueLength(entry);
     return bytes > bytesMax && index > 0;
   });
   return end < 0 ? entries.length : end;

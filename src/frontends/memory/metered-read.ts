@@ -1,0 +1,110 @@
+/** Runs a request that changes nothing within its reservation. If the reservation cannot grow, the request waits and starts again. */
+
+import { errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
+import type { Token } from '../../core/ring/token.ts';
+import { PagesBehind, type LoadedPages } from '../../replica/pages/tree-pages.ts';
+import type { ReadMemory } from '../../replica/requests/request-outcomes.ts';
+import type { Reservation } from './reservation.ts';
+
+const deferred = { code: 'OVERLOADED', message: 'the read has to wait for memory' } as const;
+
+/** The memory of one attempt. */
+export class ReadMeter implements ReadMemory {
+  /** If the attempt is void, the memory that the next attempt needs; otherwise 0. */
+  wantedBytes = 0;
+  readonly #reservation: Reservation;
+  #readBytes = 0;
+  #replyBytes = 0;
+
+  constructor(reservation: Reservation) {
+    this.#reservation = reservation;
+  }
+
+  admit(_subject: Token | 'pages', bytes: number): ReturnType<ReadMemory['admit']> {
+    this.#readBytes = Math.max(this.#readBytes, bytes);
+    try {
+      return this.#cover(1) ? undefined : deferred;
+    } catch (error) {
+      return { code: errorCodeOf(error), message: errorMessageOf(error) };
+    }
+  }
+
+  /** Reserves `bytes` for the reply, or throws. `growing` means that the reply may need more, so a wait asks for twice as much. */
+  require(bytes: number, growing?: 'growing'): void {
+    this.#replyBytes = Math.max(this.#replyBytes, bytes);
+    if (!this.#cover(growing === undefined ? 1 : 2)) throw new StoreError(deferred.code, deferred.message);
+  }
+
+  /** Wraps the pages of a large collection, so that each load is reserved first. */
+  loading(pages: LoadedPages): LoadedPages {
+    const load = (): Promise<boolean> => {
+      this.#readBytes = Math.max(this.#readBytes, pages.bytes ?? 0);
+      this.require(0, 'growing');
+      return pages.load();
+    };
+    return new PagesBehind(() => pages.isLacking, load);
+  }
+
+  #cover(growth: number): boolean {
+    const bytes = Math.max(this.#readBytes, this.#replyBytes);
+    if (this.wantedBytes === 0 && this.#reservation.cover(bytes)) return true;
+    this.wantedBytes = Math.min(growth * bytes, this.#reservation.account.budget.limits.requestBytesMax);
+    return false;
+  }
+}
+
+/** Resolves to the result of the first attempt that had enough memory. Rejects with `OVERLOADED` if none is free within the timeout. */
+export async function meteredRead<Result>(
+  reservation: Reservation,
+  attempt: (meter: ReadMeter) => Promise<Result>,
+  timeoutMs?: number,
+): Promise<Result> {
+  for (;;) {
+    const meter = new ReadMeter(reservation);
+    const done = await attemptWith(meter, attempt);
+    if (done !== undefined) return done.result;
+    await reservation.wait(meter.wantedBytes, { timeoutMs });
+  }
+}
+
+/** Drops the result of a void attempt, so that it is not referenced during the wait. */
+async function attemptWith<Result>(
+  meter: ReadMeter,
+  attempt: (meter: ReadMeter) => Promise<Result>,
+): Promise<{ readonly result: Result } | undefined> {
+  try {
+    const result = await attempt(meter);
+    return meter.wantedBytes === 0 ? { result } : undefined;
+  } catch (error) {
+    if (meter.wantedBytes === 0) throw error;
+    return undefined;
+  }
+}
+
+/**
+ * Reads several keys of which only a summary is kept. The small values are read concurrently. The large values are then read one by one,
+ * each within the reservation.
+ */
+export async function readSummaries<Key, Summary>(
+  reservation: Reservation,
+  keys: readonly Key[],
+  read: (key: Key, memory: ReadMemory) => Promise<Summary>,
+): Promise<Summary[]> {
+  const readSmall = async (key: Key): Promise<{ readonly summary: Summary } | undefined> => {
+    let isLarge = false;
+    try {
+      return { summary: await read(key, { admit: () => ((isLarge = true), deferred) }) };
+    } catch (error) {
+      if (!isLarge) throw error;
+      return undefined;
+    }
+  };
+  const small = await Promise.all(keys.map(readSmall));
+  const summaries: Summary[] = [];
+  for (const [at, key] of keys.entries()) {
+    const known = small[at];
+    summaries.push(known ? known.summary : await meteredRead(reservation, (meter) => read(key, meter)));
+  }
+  reservation.release();
+  return summaries;
+}

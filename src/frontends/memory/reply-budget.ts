@@ -1,0 +1,130 @@
+/**
+ * The memory budget for replies, shared by all frontends of a process. Requests use it through a `Reservation` (reservation.ts).
+ *
+ * The budget has two pools:
+ *
+ * - The main pool serves a request only when it is its turn to reply on its connection. Requests wait for this pool in FIFO order. Each
+ *   holder can finish without any other request, so waiting cannot deadlock.
+ * - The spare pool is never waited for. It lets pipelined requests run ahead of their turn, and lets a modest reply pass a queue of huge
+ *   ones. Memory that cannot be refused, such as small replies and pub/sub messages, is counted here too.
+ */
+
+import { clientLimits } from '../client-limits.ts';
+import { readProcessMemory, type ProcessMemory } from './process-memory.ts';
+
+export interface ReplyLimits {
+  /** The size of the budget. */
+  readonly bytesMax: number;
+  /** The most that one request may reserve. It may exceed `bytesMax`; such a request runs while no other holds the main pool. */
+  readonly requestBytesMax: number;
+  /** How long a request waits for memory, unless it has its own timeout. */
+  readonly waitMsMax: number;
+}
+
+/** A request in the queue of the main pool. */
+export interface BudgetWaiter {
+  readonly bytes: number;
+  /** Waiters are served in the order of their tickets. A request that must wait again keeps its ticket. */
+  readonly ticket: number;
+  /** Called when `bytes` are free in the main pool. The waiter must take them before it returns. */
+  readonly onGranted: () => void;
+}
+
+/**
+ * Derives the limits from the memory of a process. Large replies are kept outside the heap, but what is built from them is not. The share
+ * of the cgroup is small, because sent replies stay in memory until the next garbage collection.
+ */
+export function replyLimitsFor({ heapBytes, totalBytes }: ProcessMemory): ReplyLimits {
+  return {
+    bytesMax: Math.floor(Math.min(heapBytes / 2, totalBytes / 8, clientLimits.replyBudgetBytesMax)),
+    requestBytesMax: Math.floor(
+      Math.max(Math.min(heapBytes, totalBytes) / 2, clientLimits.replyReservationBytesMin),
+    ),
+    waitMsMax: clientLimits.replyWaitMsMax,
+  };
+}
+
+let ofProcess: ReplyBudget | undefined;
+
+/** The budget of this process. */
+export function processReplyBudget(): ReplyBudget {
+  return (ofProcess ??= new ReplyBudget(replyLimitsFor(readProcessMemory())));
+}
+
+export class ReplyBudget {
+  readonly limits: ReplyLimits;
+  /** The most that one connection may hold of each pool. A single reply may take more of the main pool. */
+  readonly shareBytes: number;
+  readonly #spareBytesMax: number;
+  readonly #mainBytesMax: number;
+  readonly #waiters: BudgetWaiter[] = [];
+  #mainBytes = 0;
+  #spareBytes = 0;
+  #tickets = 0;
+
+  constructor(limits: ReplyLimits) {
+    this.limits = limits;
+    this.#spareBytesMax = limits.bytesMax / 4;
+    this.#mainBytesMax = limits.bytesMax * (3 / 4);
+    this.shareBytes = Math.min(limits.bytesMax / 8, clientLimits.clientOutputBytesMax);
+  }
+
+  get reservedBytes(): number {
+    return this.#mainBytes + this.#spareBytes;
+  }
+
+  get waiting(): number {
+    return this.#waiters.length;
+  }
+
+  /** Whether memory that cannot be refused has overdrawn the budget. */
+  get isOverdrawn(): boolean {
+    return this.reservedBytes > this.limits.bytesMax;
+  }
+
+  /** The free bytes of the spare pool; negative if it is overdrawn. */
+  get spareRoom(): number {
+    return this.#spareBytesMax - this.#spareBytes;
+  }
+
+  /** Whether a request that holds `heldBytes` of the main pool may take `bytes` more now. Only a holder may pass the waiters. */
+  hasMainRoom(bytes: number, heldBytes: number): boolean {
+    return (heldBytes > 0 || this.#waiters.length === 0) && this.#fits(bytes, heldBytes);
+  }
+
+  #fits(bytes: number, heldBytes: number): boolean {
+    return this.#mainBytes + bytes <= this.#mainBytesMax || this.#mainBytes === heldBytes;
+  }
+
+  /** Takes bytes from the pools unconditionally. Negative amounts return them. */
+  add(mainBytes: number, spareBytes: number): void {
+    this.#mainBytes += mainBytes;
+    this.#spareBytes += spareBytes;
+    if (mainBytes < 0) this.#grant();
+  }
+
+  nextTicket(): number {
+    return ++this.#tickets;
+  }
+
+  /** Queues a waiter, which may be granted before this call returns. */
+  enqueue(waiter: BudgetWaiter): void {
+    const before = this.#waiters.findLastIndex(({ ticket }) => ticket <= waiter.ticket);
+    this.#waiters.splice(before + 1, 0, waiter);
+    this.#grant();
+  }
+
+  /** Removes a waiter that has not been granted. */
+  dequeue(waiter: BudgetWaiter): void {
+    const at = this.#waiters.indexOf(waiter);
+    if (at >= 0) this.#waiters.splice(at, 1);
+    this.#grant();
+  }
+
+  #grant(): void {
+    for (let next = this.#waiters[0]; next && this.#fits(next.bytes, 0); next = this.#waiters[0]) {
+      this.#waiters.shift();
+      next.onGranted();
+    }
+  }
+}

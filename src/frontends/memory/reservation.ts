@@ -1,0 +1,212 @@
+/**
+ * What a connection (`ReplyAccount`) and each of its requests (`Reservation`) hold of the reply budget (reply-budget.ts).
+ *
+ * A request calls `cover` before it reads or builds anything large. If that fails, the request discards its work, calls `wait`, and starts
+ * again. So a waiting request holds no key and none of the memory that others wait for. A reservation lasts until its reply has been handed
+ * to the kernel, or its connection closes.
+ */
+
+import { StoreError } from '../../core/errors.ts';
+import { sizeText } from '../../core/size-text.ts';
+import { clientLimits } from '../client-limits.ts';
+import type { BudgetWaiter, ReplyBudget } from './reply-budget.ts';
+
+const { replyUncountedBytesMax, replySmallBytesMax, replySmallBytesPerConnection } = clientLimits;
+
+/** A request's place in the reply order of its connection. */
+export interface ReplyTurn {
+  /** Whether all earlier replies of the connection have been written to the socket. */
+  readonly isInTurn: boolean;
+  /** Calls `callback` once the request is in turn, and the client is reading. If the connection closes, it may never be called. */
+  whenInTurn(callback: () => void): void;
+}
+
+/** The turn of a request that has its connection to itself. */
+export const alwaysInTurn: ReplyTurn = { isInTurn: true, whenInTurn: (callback) => callback() };
+
+export class ReplyAccount {
+  readonly budget: ReplyBudget;
+  mainBytes = 0;
+  spareBytes = 0;
+  isClosed = false;
+  /** The functions that abort the waits of this connection's requests. */
+  readonly waits = new Set<() => void>();
+
+  constructor(budget: ReplyBudget) {
+    this.budget = budget;
+  }
+
+  get bytes(): number {
+    return this.mainBytes + this.spareBytes;
+  }
+
+  /** How many more bytes of small replies this connection can hold before they have to wait for its earlier replies. */
+  get spareRoom(): number {
+    const { shareBytes, spareRoom } = this.budget;
+    const ofBudget = Math.min(shareBytes - this.spareBytes, spareRoom);
+    return Math.max(ofBudget, replySmallBytesPerConnection - this.spareBytes);
+  }
+
+  /** Takes bytes from the pools unconditionally. Negative amounts return them. Does nothing once the account is closed. */
+  add(mainBytes: number, spareBytes: number): void {
+    if (this.isClosed) return;
+    this.mainBytes += mainBytes;
+    this.spareBytes += spareBytes;
+    this.budget.add(mainBytes, spareBytes);
+  }
+
+  /** Returns everything that the connection holds, and refuses its waiting requests. */
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    for (const abort of this.waits) abort();
+    this.budget.add(-this.mainBytes, -this.spareBytes);
+  }
+}
+
+export class Reservation {
+  readonly account: ReplyAccount;
+  /**
+   * For a request that cannot start again, because it runs several commands: the least that it takes from the main pool. Once it holds
+   * that, it never waits.
+   */
+  lumpBytes = 0;
+  readonly #turn: ReplyTurn;
+  #mainBytes = 0;
+  #spareBytes = 0;
+  /** The place in the queue and the monotonic deadline, set by the first wait. */
+  #ticket = 0;
+  #deadlineMs = 0;
+  #lastWait: Promise<void> | undefined;
+
+  constructor(account: ReplyAccount, turn: ReplyTurn) {
+    this.account = account;
+    this.#turn = turn;
+  }
+
+  get bytes(): number {
+    return this.#mainBytes + this.#spareBytes;
+  }
+
+  /**
+   * Grows the reservation to `bytes` without waiting. Returns false if the request must wait. Throws `VALUE_TOO_LARGE` if no request may
+   * reserve that much.
+   */
+  cover(bytes: number): boolean {
+    const more = bytes - this.bytes;
+    if (more <= 0 || bytes <= replyUncountedBytesMax) return true;
+    const { account } = this;
+    const { budget } = account;
+    if (bytes > budget.limits.requestBytesMax) throw tooLarge(budget);
+    if (account.isClosed) return false;
+    const { isInTurn } = this.#turn;
+    if (isInTurn && bytes <= replySmallBytesMax) return this.#add(0, more);
+    if (isInTurn && this.lumpBytes === 0 && this.#takeMain(more)) return true;
+    if (more <= account.spareRoom) return this.#add(0, more);
+    return isInTurn && this.lumpBytes > 0 && this.#takeMain(Math.max(more, this.lumpBytes - this.#mainBytes));
+  }
+
+  #takeMain(bytes: number): boolean {
+    const { budget, mainBytes } = this.account;
+    const isWithinShare = mainBytes === this.#mainBytes || mainBytes + bytes <= budget.shareBytes;
+    return isWithinShare && budget.hasMainRoom(bytes, this.#mainBytes) && this.#add(bytes, 0);
+  }
+
+  /** Sets the reservation to `bytes`, even if that overdraws the budget. Use it for a reply that exists and must be sent. */
+  resize(bytes: number): void {
+    const counted = bytes <= replyUncountedBytesMax ? 0 : bytes;
+    if (counted === this.bytes) return;
+    const mainBytes = counted <= replySmallBytesMax ? 0 : Math.min(this.#mainBytes, counted);
+    this.#add(mainBytes - this.#mainBytes, counted - mainBytes - this.#spareBytes);
+  }
+
+  release(): void {
+    this.resize(0);
+  }
+
+  /**
+   * Waits for the request's turn, and then until the reservation covers `bytes`. The request keeps only `keptBytes` meanwhile: the replies
+   * of commands that it has already executed. Rejects with `OVERLOADED` at the deadline, or when the connection closes.
+   */
+  wait(bytes: number, options: WaitOptions = {}): Promise<void> {
+    // The commands of one request wait one after the other, since the first may get enough for all.
+    const wait = (): Promise<void> => this.#wait(bytes, options);
+    return (this.#lastWait = this.#lastWait?.then(wait, wait) ?? wait());
+  }
+
+  async #wait(bytes: number, { keptBytes = 0, timeoutMs }: WaitOptions): Promise<void> {
+    const { budget } = this.account;
+    const hasLump = this.lumpBytes > 0 && this.#mainBytes > 0;
+    if (!hasLump) this.resize(keptBytes);
+    await this.#until((resolve) => this.#turn.whenInTurn(resolve));
+    if (this.cover(bytes)) return;
+    if (this.#ticket === 0) {
+      this.#ticket = budget.nextTicket();
+      this.#deadlineMs = performance.now() + (timeoutMs ?? budget.limits.waitMsMax);
+    }
+    if (this.#mainBytes > 0 || !(await this.#isGranted(Math.max(bytes - this.bytes, this.lumpBytes)))) {
+      throw noMemory();
+    }
+  }
+
+  /** Queues for `bytes` of the main pool. Resolves to false at the deadline. */
+  async #isGranted(bytes: number): Promise<boolean> {
+    const { account } = this;
+    let waiter: BudgetWaiter | undefined;
+    let timer: NodeJS.Timeout | undefined;
+    try {
+      await this.#until((resolve) => {
+        const onGranted = (): void => {
+          this.#add(bytes, 0);
+          resolve();
+        };
+        timer = setTimeout(resolve, Math.max(0, this.#deadlineMs - performance.now()));
+        account.budget.enqueue((waiter = { bytes, ticket: this.#ticket, onGranted }));
+      });
+      return this.#mainBytes > 0;
+    } finally {
+      clearTimeout(timer);
+      if (waiter !== undefined) account.budget.dequeue(waiter);
+    }
+  }
+
+  /** Resolves when `start` calls its argument. Rejects if the connection closes first. */
+  async #until(start: (resolve: () => void) => void): Promise<void> {
+    const { account } = this;
+    let wake = (): void => undefined;
+    if (!account.isClosed) {
+      await new Promise<void>((resolve) => {
+        account.waits.add((wake = resolve));
+        start(resolve);
+      });
+    }
+    account.waits.delete(wake);
+    if (account.isClosed) throw noMemory();
+  }
+
+  #add(mainBytes: number, spareBytes: number): true {
+    this.#mainBytes += mainBytes;
+    this.#spareBytes += spareBytes;
+    this.account.add(mainBytes, spareBytes);
+    return true;
+  }
+}
+
+export interface WaitOptions {
+  readonly keptBytes?: number;
+  /** The request's own timeout, if it has one. It starts at the first wait for other clients' memory. */
+  readonly timeoutMs?: number | undefined;
+}
+
+function noMemory(): StoreError {
+  const message =
+    'this node has no memory for a large reply, because other replies are still being built or sent. ' +
+    'The request was not executed; try again later, or use another node';
+  return new StoreError('OVERLOADED', message, { retryable: true });
+}
+
+function tooLarge({ limits }: ReplyBudget): StoreError {
+  const limit = sizeText(limits.requestBytesMax - (limits.requestBytesMax % 2 ** 20));
+  const message = `this request needs more than the ${limit} of memory that this node allows for one request; request fewer elements at once`;
+  return new StoreError('VALUE_TOO_LARGE', message);
+}

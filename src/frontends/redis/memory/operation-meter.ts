@@ -1,0 +1,259 @@
+/**
+ * Charges the memory of one operation (a command, script or transaction) to the reservation of its request (memory/reservation.ts).
+ *
+ * If the reservation cannot grow, the operation is *deferred*: its run is aborted before anything is proposed, and it runs again once the
+ * memory is reserved. While an operation is deferred, the later operations of its connection are deferred too, so that pipelined updates
+ * keep their order. They resume one at a time.
+ */
+
+import { errorCodeOf, errorMessageOf } from '../../../core/errors.ts';
+import type { MaybeParts } from '../../../core/parts.ts';
+import type { Token } from '../../../core/ring/token.ts';
+import type { ReadMemory } from '../../../replica/requests/request-outcomes.ts';
+import { clientLimits } from '../../client-limits.ts';
+import type { Reservation } from '../../memory/reservation.ts';
+import { CommandError, errorReply, StoppedOperation, type ProtocolVersion, type Reply } from '../reply.ts';
+
+const { replyUncountedBytesMax, clientOutputBytesMax } = clientLimits;
+
+/** A client's request, which runs one or more operations. */
+export interface MeteredRequest {
+  readonly reservation: Reservation;
+  /** The position of the request on its connection. */
+  readonly order: number;
+  /** The bytes that the request's operations have charged. */
+  usedBytes: number;
+}
+
+/** The part of a session that its meters use. */
+export interface MeteredClient {
+  readonly protocol: ProtocolVersion;
+  /** The request that is being started. If it is undefined, as in the simulator, memory is not limited. */
+  readonly request: MeteredRequest | undefined;
+  /** The operations that have been deferred and have not finished, in order. */
+  readonly deferred: OperationMeter[];
+}
+
+interface MeteredCell {
+  readonly operation: { meter?: OperationMeter | undefined };
+}
+
+/** The result of a deferred run. It never reaches a client. */
+export const deferredReply = errorReply('ERR the command has to wait for memory');
+const noMemory = { code: 'OVERLOADED', message: deferredReply.text } as const;
+
+let meters = 0;
+
+export class OperationMeter implements ReadMemory {
+  /** Whether the operation only reads. Such an operation holds no key, so it can pause at no cost to others. */
+  isReading = false;
+  /** Whether the current attempt is void. */
+  isDeferred = false;
+  readonly #client: MeteredClient;
+  readonly #request: MeteredRequest | undefined;
+  readonly #order = meters++;
+  /** The sizes of the large records and the pages that were read. */
+  #loaded: Map<number | 'pages', number> | undefined;
+  #loadedBytes = 0;
+  /** The replies and the temporary data of the current run. */
+  #replyBytes = 0;
+  #workBytes = 0;
+  /** This operation's part of `MeteredRequest.usedBytes`. */
+  #usedBytes = 0;
+  #wantedBytes = 0;
+  /** Resumes this operation, if it is waiting for earlier deferred operations. */
+  #wake: (() => void) | undefined;
+
+  constructor(client: MeteredClient) {
+    this.#client = client;
+    this.#request = client.request;
+  }
+
+  get protocol(): ProtocolVersion {
+    return this.#client.protocol;
+  }
+
+  /** Whether the operation runs for a real client, whose memory is limited. */
+  get isLimited(): boolean {
+    return this.#request !== undefined;
+  }
+
+  get isOverdrawn(): boolean {
+    return this.#request?.reservation.account.budget.isOverdrawn === true;
+  }
+
+  get replyBytes(): number {
+    return this.#replyBytes;
+  }
+
+  /**
+   * Runs `attempt` until it is not deferred. `attempt` resolves to `deferredReply` if it was deferred and changed nothing. Rejects with
+   * `OVERLOADED` if the memory does not become free in time.
+   */
+  run(attempt: () => Promise<Reply>): Promise<Reply> {
+    if (this.#request === undefined) return attempt();
+    return attempt().then(
+      (reply) => {
+        if (this.#mustRepeat(reply)) return this.#repeat(attempt);
+        this.#end();
+        return reply;
+      },
+      (error: unknown) => {
+        if (this.isDeferred && this.isReading) return this.#repeat(attempt);
+        this.#end();
+        throw error;
+      },
+    );
+  }
+
+  /** An update is repeated only if the store confirms that the aborted run is its result. An earlier run may have been committed. */
+  #mustRepeat(reply: Reply): boolean {
+    return (
+      this.isDeferred && (this.isReading || (reply.kind === 'error' && reply.text === deferredReply.text))
+    );
+  }
+
+  async #repeat(attempt: () => Promise<Reply>): Promise<Reply> {
+    const request = this.#request;
+    this.forgetReads();
+    this.restart();
+    this.#count();
+    try {
+      while (this.#client.deferred[0] !== this) await new Promise<void>((wake) => (this.#wake = wake));
+      const { usedBytes = 0, reservation } = request ?? {};
+      const bytesMax = reservation?.account.budget.limits.requestBytesMax ?? 0;
+      await reservation?.wait(Math.min(usedBytes + this.#wantedBytes, bytesMax), { keptBytes: usedBytes });
+    } catch (error) {
+      this.#end();
+      throw error;
+    }
+    this.isDeferred = false;
+    return await this.run(attempt);
+  }
+
+  /** Keeps only the charge for the reply, and lets the next deferred operation resume. */
+  #end(): void {
+    if (this.#usedBytes > this.#replyBytes) {
+      this.forgetReads();
+      this.#workBytes = 0;
+      this.#count();
+    }
+    const { deferred } = this.#client;
+    const at = deferred.length === 0 ? -1 : deferred.indexOf(this);
+    if (at < 0) return;
+    deferred.splice(at, 1);
+    const [next] = deferred;
+    if (next !== undefined) next.#wake?.();
+  }
+
+  /** Starts a run of `work`, unless the operation is deferred. The charges of earlier runs are dropped. */
+  begin<Cell extends MeteredCell>(cell: Cell, work: (cell: Cell) => MaybeParts<Reply>): MaybeParts<Reply> {
+    if (this.#mustYield()) return deferredReply;
+    this.restart();
+    cell.operation.meter = this;
+    return work(cell);
+  }
+
+  /** Drops the charges of the current run, but keeps the reservation for the next run. */
+  restart(): void {
+    this.#replyBytes = this.#workBytes = 0;
+  }
+
+  /** Drops the charges of the current run, and returns their memory to the budget. */
+  release(): void {
+    if (this.#usedBytes === 0 && this.#wantedBytes === 0) return;
+    this.restart();
+    this.#count();
+    this.#request?.reservation.resize(this.#request.usedBytes);
+  }
+
+  #mustYield(): boolean {
+    const [first] = this.#client.deferred;
+    if (first !== undefined && first.#isBefore(this)) this.#defer(0);
+    return this.isDeferred;
+  }
+
+  #isBefore(other: OperationMeter): boolean {
+    const [own, others] = [this.#request?.order ?? 0, other.#request?.order ?? 0];
+    return own === others ? this.#order < other.#order : own < others;
+  }
+
+  admit(subject: Token | 'pages', bytes: number): ReturnType<ReadMemory['admit']> {
+    const name = subject === 'pages' ? subject : subject.low;
+    const loaded = (this.#loaded ??= new Map());
+    this.#loadedBytes += bytes - (loaded.get(name) ?? 0);
+    loaded.set(name, bytes);
+    try {
+      // Pages are loaded in several rounds, so ask for more than the next round needs.
+      return this.#cover(0, subject === 'pages' && this.#isGrowing ? 2 : 1) ? undefined : noMemory;
+    } catch (error) {
+      return { code: errorCodeOf(error), message: errorMessageOf(error) };
+    }
+  }
+
+  /** Whether an earlier attempt already had a reservation, which turned out to be too small. */
+  get #isGrowing(): boolean {
+    return this.#wantedBytes > 0;
+  }
+
+  /** Drops the charge for the records and pages that were read. */
+  forgetReads(): void {
+    this.#loaded = undefined;
+    this.#loadedBytes = 0;
+  }
+
+  /** Reserves memory for a reply of about this size, before it is built. Like the two methods below, it may abort the operation. */
+  expectReply(bytes: number): void {
+    this.#require(Math.min(bytes, clientOutputBytesMax), 1);
+  }
+
+  /** Charges part of a reply. `isLast` means that the reply will not grow further. */
+  chargeReply(bytes: number, isLast?: 'last'): void {
+    this.#replyBytes += bytes;
+    this.#require(0, isLast === undefined ? 2 : 1);
+  }
+
+  /** Reserves memory for temporary data, such as the members of a set that is being sorted. The largest amount of a run counts. */
+  reserveWork(bytes: number): void {
+    if (bytes <= this.#workBytes) return;
+    this.#workBytes = bytes;
+    this.#require(0, this.#isGrowing ? 2 : 1);
+  }
+
+  #require(expectedBytes: number, growth: number): void {
+    try {
+      if (this.#cover(expectedBytes, growth)) return;
+    } catch (error) {
+      throw new StoppedOperation(new CommandError(`ERR ${errorMessageOf(error)}`));
+    }
+    throw new StoppedOperation(new CommandError(deferredReply.text));
+  }
+
+  /** Grows the reservation, or defers the operation until `growth` times its current need is free. */
+  #cover(expectedBytes: number, growth: number): boolean {
+    const request = this.#request;
+    if (request === undefined) return true;
+    this.#count();
+    const bytes = Math.max(this.#loadedBytes, this.#replyBytes + expectedBytes) + this.#workBytes;
+    const total = request.usedBytes - this.#usedBytes + bytes;
+    if (!this.isDeferred && (total <= replyUncountedBytesMax || request.reservation.cover(total)))
+      return true;
+    this.#defer(Math.min(growth * bytes, bytes + clientOutputBytesMax));
+    return false;
+  }
+
+  /** A reply mostly consists of views of what was read, so only the larger of the two counts. */
+  #count(): void {
+    const bytes = Math.max(this.#loadedBytes, this.#replyBytes) + this.#workBytes;
+    if (this.#request !== undefined) this.#request.usedBytes += bytes - this.#usedBytes;
+    this.#usedBytes = bytes;
+  }
+
+  #defer(wantedBytes: number): void {
+    this.isDeferred = true;
+    this.#wantedBytes = Math.max(this.#wantedBytes, wantedBytes);
+    const { deferred } = this.#client;
+    if (!deferred.includes(this))
+      deferred.splice(deferred.findLastIndex((other) => other.#isBefore(this)) + 1, 0, this);
+  }
+}

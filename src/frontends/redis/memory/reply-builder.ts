@@ -1,0 +1,165 @@
+/**
+ * Builds replies within the memory budget. As objects, a reply takes about ten times its encoded size in heap. So a reply stays an object
+ * only while it is small. Beyond that it is encoded page by page into buffers outside the heap, and each page is charged to the operation.
+ */
+
+import type { MaybeParts, Parts } from '../../../core/parts.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { ReplyEncoder } from '../protocol/reply-encoder.ts';
+import {
+  aggregateOf,
+  replyBytesOf,
+  replyTooLarge,
+  type LazyReply,
+  type ProtocolVersion,
+  type Reply,
+  type ReplyShape,
+} from '../reply.ts';
+import type { OperationMeter } from './operation-meter.ts';
+
+const { replyUncountedBytesMax, redisOutputSlabBytes, clientOutputBytesMax } = clientLimits;
+/** The size of the items that are encoded together, by `replyBytesOf`. Producing and encoding them takes a few milliseconds at most. */
+const pageBytes = 64 * 1024;
+/** A reply that is expected to be larger than this waits for a time slice before its first page, since many may start in one tick. */
+const promptBytesMax = 8 * 1024;
+/** The heap that one reply object takes. A reply with less content than this is not worth encoding. */
+const objectBytes = 128;
+
+/** Used only within one synchronous call at a time. */
+const encoder = new ReplyEncoder();
+
+type Encoded = Extract<Reply, { readonly kind: 'chunks' }>;
+
+/** Charges the reply of a command to its operation, and returns it in the form in which it is kept until it is sent. */
+export function meteredReply(reply: Reply, meter: OperationMeter | undefined): MaybeParts<Reply> {
+  if (reply.kind === 'lazy') return buildLazy(reply, meter);
+  return meter === undefined ? reply : chargedReply(reply, meter);
+}
+
+/** Like `meteredReply`, for a reply that is not lazy. */
+export function chargedReply(reply: Reply, meter: OperationMeter): Reply {
+  // An encoded reply was charged by its builder.
+  if (reply.kind === 'chunks') return reply;
+  const bytes = replyBytesOf(reply);
+  const isKept = bytes <= objectBytes || meter.replyBytes + bytes <= replyUncountedBytesMax;
+  meter.chargeReply(Math.max(bytes, objectBytes), meter.replyBytes === 0 ? 'last' : undefined);
+  return isKept ? reply : offHeap(reply, meter.protocol);
+}
+
+/** Encodes a reply that consists of objects or strings. Other replies are returned unchanged. */
+export function offHeap(reply: Reply, protocol: ProtocolVersion): Reply {
+  const isOnHeap =
+    'items' in reply || 'entries' in reply || reply.kind === 'text' || reply.kind === 'verbatim';
+  if (!isOnHeap) return reply;
+  encoder.encode(reply, protocol);
+  return encodedOf(takeChunks());
+}
+
+/** Collects the items of one aggregate reply. The items of a map or of pairs alternate between names and values. */
+export class ReplyBuilder {
+  readonly #shape: ReplyShape;
+  readonly #meter: OperationMeter | undefined;
+  #items: Reply[] = [];
+  #itemBytes = 0;
+  /** The part of `#itemBytes` that nested builders have already charged. */
+  #chargedBytes = 0;
+  readonly #chunks: Buffer[] = [];
+  #encodedItems = 0;
+  /** The size of the pages that have been encoded. */
+  encodedBytes = 0;
+
+  /** Without a meter, the reply is not limited and stays an object. */
+  constructor(shape: ReplyShape, meter: OperationMeter | undefined) {
+    this.#shape = shape;
+    this.#meter = meter;
+  }
+
+  /** Adds an item. Returns true if that completed a page. May abort the operation. */
+  add(item: Reply): boolean {
+    this.#items.push(item);
+    this.#itemBytes += replyBytesOf(item) + 16;
+    if (item.kind === 'chunks') this.#chargedBytes += item.bytes;
+    if (this.#itemBytes < pageBytes || this.#meter === undefined) return false;
+    this.#encodePage(this.#meter);
+    return true;
+  }
+
+  /** Returns the reply. If it is encoded, it has been charged. */
+  finish(): Reply {
+    const meter = this.#meter;
+    if (meter === undefined || (this.#encodedItems === 0 && this.#itemBytes <= replyUncountedBytesMax))
+      return aggregateOf(this.#shape, this.#items);
+    this.#encodePage(meter, 'last');
+    encoder.encodeHead(this.#shape, this.#encodedItems, meter.protocol);
+    return encodedOf([...takeChunks(), ...this.#chunks]);
+  }
+
+  #encodePage(meter: OperationMeter, isLast?: 'last'): void {
+    for (const item of this.#items)
+      encoder.encodeItem(this.#shape, this.#encodedItems++, item, meter.protocol);
+    const bytes = encoder.pendingBytes;
+    this.#chunks.push(...takeChunks());
+    this.encodedBytes += bytes;
+    const charged = this.#chargedBytes;
+    this.#items = [];
+    this.#itemBytes = this.#chargedBytes = 0;
+    meter.chargeReply(bytes - charged, isLast);
+  }
+}
+
+/** Produces the items of a lazy reply, pausing after each page. Throws `CommandError` if several elements exceed the size limit. */
+function buildLazy(reply: LazyReply, meter: OperationMeter | undefined): MaybeParts<Reply> {
+  const { shape, elements, itemsOf, expectedBytes } = reply;
+  const builder = new ReplyBuilder(shape, meter);
+  const iterator = elements[Symbol.iterator]();
+  let count = 0;
+  /** Builds one page. Returns the reply once it is complete. */
+  const nextPage = (): Reply | undefined => {
+    for (let next = iterator.next(); next.done !== true; next = iterator.next()) {
+      const items = itemsOf(next.value);
+      const isFull = 'kind' in items ? builder.add(items) : addPair(builder, items);
+      if (count++ > 0 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLarge();
+      if (isFull) return undefined;
+    }
+    const built = builder.finish();
+    if (count > 1 && builder.encodedBytes > clientOutputBytesMax) throw replyTooLarge();
+    return meter === undefined ? built : chargedReply(built, meter);
+  };
+  if (expectedBytes > replyUncountedBytesMax) meter?.expectReply(expectedBytes);
+  const isPrompt = expectedBytes <= promptBytesMax || meter?.isReading !== true;
+  return (isPrompt ? nextPage() : undefined) ?? inPages(nextPage);
+}
+
+function addPair(builder: ReplyBuilder, [name, value]: readonly [Reply, Reply]): boolean {
+  const isFull = builder.add(name);
+  return builder.add(value) || isFull;
+}
+
+function* inPages(nextPage: () => Reply | undefined): Parts<Reply> {
+  for (;;) {
+    yield;
+    const reply = nextPage();
+    if (reply !== undefined) return reply;
+  }
+}
+
+/** Takes the encoder's output. What lies in the encoder's slab is copied; large values are passed on as they are. */
+function takeChunks(): Buffer[] {
+  const chunks: Buffer[] = [];
+  let copied: Buffer[] = [];
+  for (const chunk of encoder.take()) {
+    if (chunk.length <= redisOutputSlabBytes) copied.push(chunk);
+    else {
+      if (copied.length > 0) chunks.push(Buffer.concat(copied));
+      chunks.push(chunk);
+      copied = [];
+    }
+  }
+  if (copied.length > 0) chunks.push(Buffer.concat(copied));
+  encoder.rewind();
+  return chunks;
+}
+
+function encodedOf(chunks: readonly Buffer[]): Encoded {
+  return { kind: 'chunks', chunks, bytes: chunks.reduce((sum, { length }) => sum + length, 0) };
+}
