@@ -1,9 +1,10 @@
 /**
- * Preloaded into the node that many-keys.ts measures. It counts disk reads and writes, and times the event loop. On SIGUSR2 it writes one
+ * Preloaded into the node that many-keys.ts or limits.ts measures. It counts disk reads and writes, and times the event loop. On SIGUSR2 it writes one
  * line of JSON to file descriptor 3.
  */
 
 import { writeSync } from 'node:fs';
+import { getHeapStatistics } from 'node:v8';
 
 import { FileDisk } from '../../src/platform/disk/file-disk.ts';
 import type { DiskFile } from '../../src/ports/disk.ts';
@@ -20,11 +21,14 @@ export interface ProbeReport {
   /** The longest interval between two timer ticks since the last report, in main-thread CPU time and in wall time. */
   readonly stallCpuMs: number;
   readonly stallWallMs: number;
+  /** The largest resident size and heap use at a timer tick since the last report. Both include garbage. */
+  readonly peakResidentBytes: number;
+  readonly peakHeapBytes: number;
 }
 
 const tickMs = 10;
 const counts = { reads: 0, logBytes: 0, logBytesAtCheckpoint: 0, checkpointBytes: 0, isCheckpointing: false };
-let stalls = { stallCpuMs: 0, stallWallMs: 0 };
+let peaks = { stallCpuMs: 0, stallWallMs: 0, peakResidentBytes: 0, peakHeapBytes: 0 };
 
 function msOf({ user, system }: NodeJS.CpuUsage): number {
   return (user + system) / 1_000;
@@ -66,13 +70,15 @@ FileDisk.prototype.open = async function (this: FileDisk, path, mode) {
 let last = { cpuMs: msOf(process.threadCpuUsage()), wallMs: performance.now() };
 setInterval(() => {
   const now = { cpuMs: msOf(process.threadCpuUsage()), wallMs: performance.now() };
-  stalls.stallCpuMs = Math.max(stalls.stallCpuMs, now.cpuMs - last.cpuMs);
-  stalls.stallWallMs = Math.max(stalls.stallWallMs, now.wallMs - last.wallMs);
+  peaks.stallCpuMs = Math.max(peaks.stallCpuMs, now.cpuMs - last.cpuMs);
+  peaks.stallWallMs = Math.max(peaks.stallWallMs, now.wallMs - last.wallMs);
+  peaks.peakResidentBytes = Math.max(peaks.peakResidentBytes, process.memoryUsage.rss());
+  peaks.peakHeapBytes = Math.max(peaks.peakHeapBytes, getHeapStatistics().used_heap_size);
   last = now;
 }, tickMs).unref();
 
 process.on('SIGUSR2', () => {
   const used = { cpuMs: msOf(process.cpuUsage()), residentBytes: process.memoryUsage.rss() };
-  writeSync(3, `${JSON.stringify({ ...counts, ...stalls, ...used } satisfies ProbeReport)}\n`);
-  stalls = { stallCpuMs: 0, stallWallMs: 0 };
+  writeSync(3, `${JSON.stringify({ ...counts, ...peaks, ...used } satisfies ProbeReport)}\n`);
+  peaks = { stallCpuMs: 0, stallWallMs: 0, peakResidentBytes: 0, peakHeapBytes: 0 };
 });

@@ -19,12 +19,12 @@ export class ProbedNode {
   readonly #reports: AsyncIterator<string, undefined>;
   #socket: Socket | undefined;
 
-  /** `folder` contains nodes.json and the data directory `n1`. */
-  constructor(folder: string, port: number) {
+  /** `folder` contains nodes.json and the data directory `n1`. `nodeFlags` are passed to Node. */
+  constructor(folder: string, port: number, nodeFlags: readonly string[] = []) {
     const probe = ['--import', join(import.meta.dirname, 'node-probe.ts')];
     const serve = ['serve', '--id', 'n1', '-c', join(folder, 'nodes.json'), '-d', join(folder, 'n1')];
     this.url = new URL(`http://127.0.0.1:${port}`);
-    this.#child = spawn(process.execPath, [...heapFlags, ...probe, mainPath(), ...serve], {
+    this.#child = spawn(process.execPath, [...heapFlags, ...nodeFlags, ...probe, mainPath(), ...serve], {
       env: childEnvironment(),
       stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
     });
@@ -41,7 +41,9 @@ export class ProbedNode {
 
   async report(): Promise<ProbeReport> {
     this.#child.kill('SIGUSR2');
-    return JSON.parse((await this.#reports.next()).value ?? '') as ProbeReport;
+    const { value } = await this.#reports.next();
+    if (value === undefined) throw new Error('the node has died');
+    return JSON.parse(value) as ProbeReport;
   }
 
   async json<Answer>(path: string): Promise<Answer> {
@@ -71,7 +73,6 @@ export class ProbedNode {
 
   async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     this.#socket?.destroy();
-    this.#child.kill(signal);
-    await once(this.#child, 'exit');
+    if (this.#child.kill(signal)) await once(this.#child, 'exit');
   }
 }

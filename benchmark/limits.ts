@@ -1,0 +1,90 @@
+/**
+ * Sends every family of commands and routes with large requests or replies to one node with a small heap: first from a lone client, then
+ * pipelined from many connections, with further clients that never read. Prints the peak memory and the longest stall of each family.
+ *
+ * Exits with 1 if the node dies, if the lone client is refused, or if a request ends with neither its reply nor a refusal for overload.
+ *
+ *   npx node benchmark/limits.ts
+ *   npx node benchmark/limits.ts --only 'HGETALL|MGET' --elements 100000 --largest 0
+ */
+
+import { dirname } from 'node:path';
+import { parseArgs } from 'node:util';
+
+import { ThrowawayCluster } from '../src/testing/throwaway-cluster.ts';
+import { marker, sendAndRead, sendUnread, type Outcome } from './limits/clients.ts';
+import { filling, loadsOf, type Load } from './limits/loads.ts';
+import { ProbedNode } from './many-keys/probed-node.ts';
+
+const text = (value: string) => ({ type: 'string', default: value }) as const;
+const { values: options } = parseArgs({
+  options: {
+    heap: text('256'),
+    connections: text('100'),
+    pipeline: text('4'),
+    elements: text('10000'),
+    largest: text('1000000'),
+    only: text(''),
+  },
+});
+const sizes = { elements: Number(options.elements), largest: Number(options.largest) };
+const mebibytes = (bytes: number): number => Math.round(bytes / 2 ** 20);
+
+/** Runs one load, prints its row, and returns what went wrong. */
+async function measure(node: ProbedNode, load: Load): Promise<readonly string[]> {
+  const port = Number(node.url.port);
+  const connections = Math.ceil(Number(options.connections) / (load.isLargest === true ? 20 : 1));
+  const pipeline = load.isLargest === true ? 1 : Number(options.pipeline);
+  await node.report();
+  const alone = await sendAndRead(port, load, 0, 1);
+  const { stallCpuMs: aloneMs } = await node.report();
+  const unread = Array.from({ length: Math.ceil(connections / 10) }, (_, at) =>
+    sendUnread(port, load, at, 4 * pipeline),
+  );
+  const reading = Array.from({ length: connections }, (_, at) => sendAndRead(port, load, at, pipeline));
+  const outcomes = (await Promise.all(reading)).flat();
+  for (const socket of unread) socket.resetAndDestroy();
+  const { stallCpuMs, peakResidentBytes, peakHeapBytes } = await node.report();
+  const count = (wanted: Outcome['kind']): number => outcomes.filter(({ kind }) => kind === wanted).length;
+  const figures = [
+    count('reply'),
+    count('refused'),
+    mebibytes(peakResidentBytes),
+    mebibytes(peakHeapBytes),
+    aloneMs,
+    stallCpuMs,
+  ];
+  console.log(`| \`${load.name}\` | ${figures.map(Math.round).join(' | ')} |`);
+  return [...alone, ...outcomes.filter(({ kind }) => kind === 'failed')].flatMap((outcome) =>
+    outcome.kind === 'reply' ? [] : `${load.name}: ${outcome.text}`,
+  );
+}
+
+const cluster = await ThrowawayCluster.create({
+  nodes: 1,
+  settings: { n: 1, r: 1, w: 1, groups: ['{}'], durability: 'never' },
+});
+const node = new ProbedNode(dirname(cluster.local.configPath), cluster.node('n1').address.port, [
+  `--max-old-space-size=${options.heap}`,
+]);
+const problems = new Set<string>();
+try {
+  await node.ready();
+  for (const commands of [[['SET', marker.key, marker.value]], ...filling(sizes)])
+    if ((await node.send(commands)) > 0)
+      throw new Error(`could not write the data: ${commands[0]?.slice(0, 2).join(' ')}`);
+  console.log(
+    '| load | replies | refusals | peak RSS, MiB | peak heap, MiB | stall alone, ms | stall under load, ms |',
+  );
+  console.log('|---|--:|--:|--:|--:|--:|--:|');
+  for (const load of loadsOf(sizes)) {
+    if (!new RegExp(options.only).test(load.name) || (load.isLargest === true && sizes.largest === 0))
+      continue;
+    for (const problem of await measure(node, load)) problems.add(problem);
+  }
+} finally {
+  for (const problem of problems) console.error(problem);
+  await node.stop('SIGKILL');
+  await cluster.remove();
+}
+process.exitCode = problems.size > 0 ? 1 : 0;
