@@ -14,7 +14,6 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { boundMs } from './wait-bound.ts';
 
-const segment = 'log/00000001-00000001.1.seg';
 const script = "return redis.call('GET',KEYS[1])";
 
 /** Opens the data of a fixture, and lets `look` at it once the cluster has the current compatibility level and an id. */
@@ -41,8 +40,11 @@ async function withFormerData(
       const [from, folder] = [join(root, id), cluster.dataDirectory(id)];
       await mkdir(folder, { recursive: true });
       await cp(from, folder, { recursive: true });
-      await writeFile(join(folder, segment), gunzipSync(await readFile(join(from, `${segment}.gz`))));
-      await rm(join(folder, `${segment}.gz`));
+      for (const name of await readdir(join(folder, 'log'))) {
+        const packed = join(folder, 'log', name);
+        await writeFile(packed.replace(/\.gz$/, ''), gunzipSync(await readFile(packed)));
+        await rm(packed);
+      }
     }
     await beforeStart?.(cluster);
     await cluster.start();
@@ -150,3 +152,46 @@ test('three nodes open the data of commit 4a021705, deliver its hints, and get a
       assert.ok((await cluster.client('n1').hintCount()) > 0);
     },
   ));
+
+test('three nodes open the data of commit c19ced35, with its field expiries, hints and cluster id', () =>
+  withFormerData('level-5', { n: 3, r: 2, w: 2, caches: { 'cache:': '10 MB' } }, async (redis, cluster) => {
+    const laterMs = 4_102_444_800_000;
+    const values = {
+      plain: 'hello',
+      counter: '2',
+      '{shop}stock': '12',
+      'cache:a': '1',
+      session: 's',
+      hinted: '1',
+      from: '0',
+      to: '2',
+      expired: null,
+      gone: null,
+    };
+    assert.deepEqual(await redis.mget(Object.keys(values)), Object.values(values));
+    assert.equal(await redis.pexpiretime('session'), laterMs);
+    assert.deepEqual([await redis.hlen('short'), await redis.hlen('long')], [2, 1_499]);
+    for (const key of ['short', 'long']) {
+      assert.deepEqual(await redis.hmget(key, 'f0', 'f1', 'f2'), ['v0', 'v1', null]);
+      assert.deepEqual(await redis.call('HPEXPIRETIME', key, 'FIELDS', 3, 'f0', 'f1', 'f2'), [
+        -1,
+        laterMs,
+        -2,
+      ]);
+    }
+    const stored = await readFile(join(import.meta.dirname, '../fixtures/level-5/n1/cluster.json'), 'utf8');
+    const page = await pageOf(cluster.node('n3').address, 'GET /cluster');
+    assert.ok(stored.includes(`"id":"${page?.cluster_id}"`));
+    assert.ok(await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, { boundMs }));
+    const changed = await redis
+      .multi()
+      .incr('from')
+      .hset('long', 'f2', 'w')
+      .incr('counter')
+      .incr('gone')
+      .exec();
+    assert.deepEqual(
+      changed?.map(([, answer]) => answer),
+      [1, 1, 3, 1],
+    );
+  }));
