@@ -13,6 +13,7 @@
  */
 
 import type { NodeId } from './config.ts';
+import { assert } from './errors.ts';
 import { compareVersions } from './record/merge.ts';
 import type { VersionDigest } from './record/record.ts';
 
@@ -90,8 +91,13 @@ export class OwnerTallies {
 
   /** Records a node's reply, or that the node will never reply. `counts` is the node's result from `countsOf`. */
   add(counts: BothCounts, isYes: boolean, index = 0): void {
-    this.#open[index] = (this.#open[index] ?? 0) - counts;
-    if (isYes) this.#agreed[index] = (this.#agreed[index] ?? 0) + counts;
+    const [open = -1, agreed = 0] = [this.#open[index], this.#agreed[index]];
+    assert(
+      open >= counts && countBefore(open) >= countBefore(counts),
+      'a reply must belong to an outstanding request',
+    );
+    this.#open[index] = open - counts;
+    if (isYes) this.#agreed[index] = agreed + counts;
   }
 
   isMet(index = 0): boolean {

@@ -14,7 +14,7 @@
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import type { GroupKeys } from '../core/groups/group-keys.ts';
-import { errorCodeOf, errorMessageOf } from '../core/errors.ts';
+import { assert, errorCodeOf, errorMessageOf } from '../core/errors.ts';
 import { limits } from '../core/limits.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import { hasLeft, placementOfRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
@@ -148,6 +148,7 @@ export class Tenure {
     const { config, placement, removed, isRemoved, hasRegions } = terms;
     const { store, clock, nodeClock, observer, health, checksum, otherEpochs } = lasting;
     const regions = hasRegions ? lasting.regions : undefined;
+    if (former !== undefined) assertEpochChange(former, placement);
     this.config = config;
     this.placement = placement;
     this.removed = removed;
@@ -308,4 +309,12 @@ function arrivalsTold(
   return new RegionArrivals(nodeContext, (records) =>
     messages.keyNews.onArrival(records, (record) => groupKeys.has(record)),
   );
+}
+
+/** Replies and promises of two epochs must never mix, so the former epoch must have ended before a later one begins. */
+function assertEpochChange(former: Tenure, next: PlacementTable): void {
+  const { placement, nodeContext } = former;
+  assert(nodeContext.calls.isOver, 'the RPCs of an epoch must end before the next epoch begins');
+  assert(next.epoch > placement.epoch, 'the epoch must rise');
+  assert(next.partitions === placement.partitions, 'the number of partitions must never change');
 }
