@@ -19,7 +19,7 @@
  */
 
 import type { Holders } from '../../core/quorum.ts';
-import type { Dot } from '../../core/record/dot.ts';
+import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { encodeRun, entryBytes } from '../../core/record/entry-run.ts';
 import { formerDot, underWayMs } from '../../core/record/former-dot.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
@@ -249,7 +249,11 @@ export class RequestSender {
         writes: together,
         holders,
         ...this.#settingsOf(together[0]?.options, waitedMs),
-        timestampAgeMs: isFormer ? nodeClock.wallNow - dot.wallMs : stamped === undefined ? 0 : waitedMs,
+        timestampAgeMs: isFormer
+          ? Math.max(0, nodeClock.wallNow - dot.wallMs)
+          : stamped === undefined
+            ? 0
+            : waitedMs,
         onOutcome,
         onAgreed: end,
       });
@@ -341,13 +345,14 @@ export class RequestSender {
   /**
    * Allocates consecutive version ids for the writes, later than every timestamp that this node has seen, and returns the first id. Returns
    * a refusal if the timestamps would be so far ahead that most members would reject them. An imported version (`writtenAs`) gets an id in
-   * the past, unless its original time is in the future.
+   * the past, unless its original time is in the future. A rewrite of the version that was read always follows that version.
    */
   #mintDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
     const { writtenAs, context: held } = writes[0]?.options ?? {};
     const nowMs = nodeClock.wallNow;
-    if (writtenAs !== undefined && writtenAs.wallMs <= nowMs) {
+    const isRewrite = writtenAs !== undefined && held !== undefined && compareDots(writtenAs, held) === 0;
+    if (writtenAs !== undefined && (isRewrite || writtenAs.wallMs <= nowMs)) {
       const beforeMs = nowMs - underWayMs(config.timing);
       return formerDot(writtenAs, { held, beforeMs, actor: this.#actor });
     }
