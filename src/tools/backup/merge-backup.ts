@@ -10,10 +10,11 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
+import type { BackupRecords } from '../../replica/backup/backup-records.ts';
 import type { KeyContent } from '../../replica/groups/group-contents.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { checkFiles, type BackupManifest } from './backup-manifest.ts';
-import { BackupRecords } from './backup-records.ts';
+import { openBackup, partsOf } from './backup-folders.ts';
 import type { LongTask } from '../long-task.ts';
 import { forEachAtOnce, KeyRefused, type RetryingClient } from '../retrying-client.ts';
 import { RefusedKeys } from '../refused-keys.ts';
@@ -56,7 +57,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   await checkFiles(folder, manifest.nodes, task);
   const folders = manifest.nodes.map(({ id }) => join(folder, id));
   const partitions = manifest.record.owners.length;
-  await using records = await BackupRecords.open(folders, partitions);
+  await using records = await openBackup(folders, partitions);
   const counts: Record<Written, number> = { ...noneWritten };
   const refused = new RefusedKeys();
   const { groups = [], wholeGroups = [], siblings = [] } = manifest.record.settings ?? {};
@@ -75,7 +76,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
       // When a key migrates into a key group (keys stored in one record), its former record becomes a tombstone. Restoring that tombstone
       // would delete the migrated key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
-      const parts = isDelete ? undefined : records.partsOf(content);
+      const parts = isDelete ? undefined : partsOf(content);
       const written =
         parts === undefined
           ? await writeVersion(client, {

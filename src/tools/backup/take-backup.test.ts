@@ -16,7 +16,7 @@ import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
 import { freePorts } from '../../server/local-cluster/free-ports.ts';
 import { checkFiles, lackOf, readManifest } from './backup-manifest.ts';
-import { BackupRecords } from './backup-records.ts';
+import { openBackup } from './backup-folders.ts';
 import { LongTask } from '../long-task.ts';
 import { restoreFolders } from './restore-folders.ts';
 import { takeBackup } from './take-backup.ts';
@@ -44,7 +44,7 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
   assert.deepEqual(new Set(linked), new Set([0, files.length]));
   for (const { dataDirectory } of nodes)
     assert.deepEqual(await readdir(join(dataDirectory, copiesFolder)), []);
-  await using records = await BackupRecords.open([join(backup, 'n2')], 16);
+  await using records = await openBackup([join(backup, 'n2')], 16);
   let found = 0;
   for (let partition = 0; partition < 16; partition++) {
     for await (const page of records.pagesOf(partition)) found += page.length;

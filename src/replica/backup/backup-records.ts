@@ -5,6 +5,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
+import type { Checksum } from '../../core/crc32.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { holdsGroup } from '../../core/groups/group-record.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
@@ -14,16 +15,13 @@ import { compareTokens, tokenAfter, tokenOf, type Token, type TokenRange } from 
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { decodeLedger, isLedger } from '../../core/transactions/ledger.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
-import { FileDisk } from '../../platform/disk/file-disk.ts';
-import { SystemClock } from '../../platform/system-clock.ts';
-import { SystemRandom } from '../../platform/system-random.ts';
-import { zlibChecksum } from '../../platform/zlib-checksum.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Disk } from '../../ports/disk.ts';
 import { silentObserver } from '../../ports/observer.ts';
+import type { Random } from '../../ports/random.ts';
 import type { CacheCuts } from '../../storage/caches/cache-cuts.ts';
 import { StoreCaches } from '../../storage/caches/store-caches.ts';
 import { openLogStore } from '../../storage/log-store.ts';
-import { partFrom, type CollectionPart } from '../../frontends/values/collection-parts.ts';
-import { longValueOf } from '../../frontends/values/key-value.ts';
 import { StoreError } from '../../core/errors.ts';
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import { mergeRecords } from '../../core/record/merge.ts';
@@ -32,14 +30,19 @@ import {
   keysOfGroup,
   supersedesOutside,
   type KeyContent,
-} from '../../replica/groups/group-contents.ts';
-import { withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
-import { PagesOfStores } from '../../replica/pages/pages-of-stores.ts';
+} from '../groups/group-contents.ts';
+import { PagesOfStores } from '../pages/pages-of-stores.ts';
 import { refuseNewerFormats } from '../../storage/recovery/format-check.ts';
 import type { Store } from '../../storage/store.ts';
-import { frozen } from './frozen-disk.ts';
 
 const pageBytes = 4 * 1024 * 1024;
+
+export interface BackupOptions {
+  readonly partitions: number;
+  readonly checksum: Checksum;
+  readonly clock: Clock;
+  readonly random: Random;
+}
 
 export class BackupRecords implements AsyncDisposable {
   readonly partitions: number;
@@ -47,39 +50,29 @@ export class BackupRecords implements AsyncDisposable {
   readonly #pages: PagesOfStores;
   /** The eviction cutoffs of each node. */
   readonly #cutoffs: readonly CacheCuts[];
+  readonly #checksum: Checksum;
 
-  private constructor(stores: readonly Store[], cutoffs: readonly CacheCuts[], partitions: number) {
-    this.#cutoffs = cutoffs;
+  private constructor(stores: readonly Store[], cutoffs: readonly CacheCuts[], options: BackupOptions) {
     this.#stores = stores;
     this.#pages = new PagesOfStores(stores.map(({ pages }) => pages));
-    this.partitions = partitions;
+    this.#cutoffs = cutoffs;
+    this.#checksum = options.checksum;
+    this.partitions = options.partitions;
   }
 
-  /** Opens the stores in these folders without modifying them. */
-  static async open(folders: readonly string[], partitions: number): Promise<BackupRecords> {
-    const stores: Store[] = [];
-    const cutoffs: CacheCuts[] = [];
-    for (const root of folders) {
-      const disk = frozen(new FileDisk({ root }));
+  /** Opens the store of each node. Recovery may write to `disks`, so pass copies or read-only views. */
+  static async open(disks: readonly Disk[], options: BackupOptions): Promise<BackupRecords> {
+    const [stores, cutoffs]: [Store[], CacheCuts[]] = [[], []];
+    for (const disk of disks) {
       await refuseNewerFormats(disk);
-      const clock = new SystemClock();
-      const caches = new StoreCaches({ disk, clock, observer: silentObserver });
+      const ports = { ...options, disk, observer: silentObserver };
+      const caches = new StoreCaches(ports);
       const problem = await caches.load();
-      if (problem !== undefined)
-        throw new StoreError('RECORD_CORRUPT', `the backup in ${root} is corrupt: ${problem}`);
+      if (problem !== undefined) throw new StoreError('RECORD_CORRUPT', `the backup is corrupt: ${problem}`);
       cutoffs.push(caches.cuts);
-      const store = await openLogStore({
-        disk,
-        partitions,
-        checksum: zlibChecksum,
-        clock,
-        random: new SystemRandom(),
-        observer: silentObserver,
-        durability: { mode: 'never' },
-      });
-      stores.push(store);
+      stores.push(await openLogStore({ ...ports, durability: { mode: 'never' } }));
     }
-    return new BackupRecords(stores, cutoffs, partitions);
+    return new BackupRecords(stores, cutoffs, options);
   }
 
   /** Yields the records of a partition in batches, including tombstones. */
@@ -149,7 +142,7 @@ export class BackupRecords implements AsyncDisposable {
       if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
       const name = keyText(record);
       const held = newest.get(name);
-      newest.set(name, held === undefined ? record : newerOf(held, record));
+      newest.set(name, held === undefined ? record : newerOf(held, record, this.#checksum));
       if (!record.agreed) writes.set(name, mergeRecords(writes.get(name) ?? record, record));
     }
     return { records: [...newest.values()].filter((record) => !this.#isEvicted(record)), writes, next };
@@ -157,11 +150,6 @@ export class BackupRecords implements AsyncDisposable {
 
   #isEvicted(record: StoredRecord): boolean {
     return this.#cutoffs.some((cutoffs) => cutoffs.isGone(record));
-  }
-
-  /** Yields a large collection in parts; undefined for any other value. The collection's B+tree pages may be spread over several nodes. */
-  partsOf({ pages, version }: KeyContent): AsyncGenerator<CollectionPart> | undefined {
-    return pages && partsIn(pages, version.contentType);
   }
 
   /** The keys stored in a record: normally only its own key, but the record of a key group holds all of the group's keys. */
@@ -201,10 +189,10 @@ export class BackupRecords implements AsyncDisposable {
 /**
  * Merges two records of one key. As in a Paxos round, a blind write never replaces a key group that has the same name as the written key.
  */
-function newerOf(held: StoredRecord, record: StoredRecord): StoredRecord {
+function newerOf(held: StoredRecord, record: StoredRecord, checksum: Checksum): StoredRecord {
   const [agreed, other] = held.agreed ? [held, record] : [record, held];
   if (!other.agreed && holdsGroup(agreed)) return agreed;
-  return mergeHeld(held, record, zlibChecksum);
+  return mergeHeld(held, record, checksum);
 }
 
 /** Chooses between a Paxos-committed record and a blind write of the same key, as the cluster would once the write is delivered. */
@@ -216,22 +204,6 @@ function orLateWrite(
   return adoptLateWrite(write.version, { base: record, floorMs: 0, cutoffMs: 0 }) === undefined
     ? record
     : write;
-}
-
-/** Yields the parts of a large collection. Throws `RECORD_CORRUPT` if one of its B+tree pages is missing from all stores. */
-async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<CollectionPart> {
-  for (let start = 0; ;) {
-    const read = await withPages(pages, () => {
-      const value = longValueOf({ trees: pages.trees, contentType });
-      return value.kind === 'string' ? undefined : { part: partFrom(value, start), size: value.size };
-    });
-    if (read?.result === undefined)
-      throw new StoreError('RECORD_CORRUPT', 'a part of this collection is missing from the backup');
-    const { part, size } = read.result;
-    yield part;
-    if (part.end >= size) return;
-    start = part.end;
-  }
 }
 
 /**

@@ -13,7 +13,7 @@ import { SystemRandom } from '../../platform/system-random.ts';
 import { zlibChecksum } from '../../platform/zlib-checksum.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { openLogStore } from '../../storage/log-store.ts';
-import { BackupRecords } from './backup-records.ts';
+import { openBackup } from './backup-folders.ts';
 
 test('a backup has all of a multi-key transaction or none of it, as its transaction record says', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'backup-'));
@@ -48,7 +48,7 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
   const value = encodeLedger([{ dot: at(7), isCommitted: true, keys: [] }]);
   await store.merge(encodeRecord({ key: ledger, dot: at(9), value, history }, zlibChecksum));
   await store.close();
-  await using records = await BackupRecords.open([root], 1);
+  await using records = await openBackup([root], 1);
   const found: string[] = [];
   const decoder = new TextDecoder();
   for await (const page of records.pagesOf(0)) {

@@ -1,0 +1,42 @@
+/** Opens the folders of a backup for reading, and reads its large collections in the parts that the HTTP API accepts. */
+
+import { StoreError } from '../../core/errors.ts';
+import { partFrom, type CollectionPart } from '../../frontends/values/collection-parts.ts';
+import { longValueOf } from '../../frontends/values/key-value.ts';
+import { FileDisk } from '../../platform/disk/file-disk.ts';
+import { SystemClock } from '../../platform/system-clock.ts';
+import { SystemRandom } from '../../platform/system-random.ts';
+import { zlibChecksum } from '../../platform/zlib-checksum.ts';
+import { BackupRecords } from '../../replica/backup/backup-records.ts';
+import type { KeyContent } from '../../replica/groups/group-contents.ts';
+import { withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
+import { frozen } from './frozen-disk.ts';
+
+/** Opens the nodes' folders without modifying them. */
+export function openBackup(folders: readonly string[], partitions: number): Promise<BackupRecords> {
+  return BackupRecords.open(
+    folders.map((root) => frozen(new FileDisk({ root }))),
+    { partitions, checksum: zlibChecksum, clock: new SystemClock(), random: new SystemRandom() },
+  );
+}
+
+/** Yields a large collection in parts; undefined for any other value. The collection's B+tree pages may be spread over several nodes. */
+export function partsOf({ pages, version }: KeyContent): AsyncGenerator<CollectionPart> | undefined {
+  return pages && partsIn(pages, version.contentType);
+}
+
+/** Yields the parts of a large collection. Throws `RECORD_CORRUPT` if one of its B+tree pages is missing from all stores. */
+async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<CollectionPart> {
+  for (let start = 0; ;) {
+    const read = await withPages(pages, () => {
+      const value = longValueOf({ trees: pages.trees, contentType });
+      return value.kind === 'string' ? undefined : { part: partFrom(value, start), size: value.size };
+    });
+    if (read?.result === undefined)
+      throw new StoreError('RECORD_CORRUPT', 'a part of this collection is missing from the backup');
+    const { part, size } = read.result;
+    yield part;
+    if (part.end >= size) return;
+    start = part.end;
+  }
+}
