@@ -15,7 +15,7 @@ import { ordinaryDisk, slowDisk } from './disk/disk-latency.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import type { FaultKind } from './plans/fault-kinds.ts';
-import type { SwarmPlan } from './plans/swarm-plan.ts';
+import { frailAmong, type SwarmPlan } from './plans/swarm-plan.ts';
 
 /**
  * Maximum number of disk operations and sends before an armed crash fires. An armed crash is scheduled by operation count, so that it
@@ -97,9 +97,11 @@ export class FaultInjector {
       clockSteps: () => void this.#stepClock(),
       clockStepsOfAll: () => void this.#stepAllClocks(),
       clockLags: () => this.#lagClock(),
+      // The Redis frontends inject store errors (clients/sim-redis.ts).
+      storeErrors: undefined,
       bitRot: () => this.#rot(),
       oldDisks: () => void this.#setBackDisk(),
-      emptyDisks: () => this.#random.pick(this.#frailNodes()).replaceDisk(),
+      emptyDisks: () => this.#emptyDisk(),
       lyingSyncs: undefined,
     };
     const { faults } = this.#plan;
@@ -182,7 +184,8 @@ export class FaultInjector {
   }
 
   #crashOne(manner: CrashManner): void {
-    this.#someNode().crash(manner);
+    const node = this.#someNode();
+    for (const each of manner.kind === 'killed' ? [node] : this.#workersBeside(node)) each.crash(manner);
   }
 
   #crashAll(): void {
@@ -196,7 +199,19 @@ export class FaultInjector {
   }
 
   #frailNodes(): readonly SimNode[] {
-    return this.#cluster.nodes.slice(0, this.#plan.frailNodes);
+    return frailAmong(this.#cluster.nodes, this.#plan);
+  }
+
+  /** The workers of the machine on which `node` runs. */
+  #workersBeside(node: SimNode): readonly SimNode[] {
+    const { nodes } = this.#cluster;
+    const { workers } = this.#plan;
+    const first = nodes.indexOf(node) - (nodes.indexOf(node) % workers);
+    return nodes.slice(first, first + workers);
+  }
+
+  #emptyDisk(): void {
+    for (const node of this.#workersBeside(this.#random.pick(this.#frailNodes()))) node.replaceDisk();
   }
 
   #stop(node: SimNode): void {
@@ -266,7 +281,9 @@ export class FaultInjector {
   async #partition(): Promise<void> {
     const { network, nodes } = this.#cluster;
     const ids = nodes.map((node) => node.id);
-    const left = ids.filter(() => this.#random.below(2) === 0);
+    const { workers } = this.#plan;
+    const isLeft = Array.from({ length: Math.ceil(ids.length / workers) }, () => this.#random.below(2) === 0);
+    const left = ids.filter((_, at) => isLeft[Math.floor(at / workers)]);
     const right = ids.filter((id) => !left.includes(id));
     const manner = this.#random.below(2) === 0 ? 'drop' : 'hold';
     this.#world.note(`partition [${left.join()}] | [${right.join()}] (${manner})`);

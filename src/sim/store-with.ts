@@ -1,8 +1,6 @@
-/** Wraps a store so that some of its methods are overridden and all others are delegated. */
+/** Wraps a store, or a node's API, so that some of its methods are overridden and all others are delegated. */
 
-import type { Store } from '../storage/store.ts';
-
-export function storeWith(store: Store, replaced: Partial<Store>): Store {
+export function storeWith<Store extends object>(store: Store, replaced: NoInfer<Partial<Store>>): Store {
   const bound = new Map<string | symbol, unknown>();
   return new Proxy(store, {
     get: (_store, name) => {

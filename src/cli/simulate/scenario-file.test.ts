@@ -37,7 +37,7 @@ describe('a scenario file', () => {
   test('a problem names the file, the field, its value and the allowed values', () => {
     assert.equal(
       refusalOf((plan) => ({ ...plan, nodes: 0 })),
-      'plan.json: plan.nodes is 0, but must be an integer from 1 to 9',
+      'plan.json: plan.nodes is 0, but must be an integer from 1 to 20',
     );
     assert.match(
       refusalOf((plan) => ({ ...plan, faults: { kils: true } })),

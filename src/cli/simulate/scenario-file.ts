@@ -28,7 +28,7 @@ export interface Scenario {
   readonly plan: SwarmPlan;
 }
 
-const nodesMax = 9;
+const nodesMax = 20;
 const hourMs = 3_600_000;
 const hourMicros = 1000 * hourMs;
 
@@ -69,6 +69,7 @@ const planSchema = object({
     .enum(scenarioNames, { error: `must be one of ${scenarioNames.join(', ')}` })
     .default('durable-writes'),
   nodes: integer(1, nodesMax),
+  workers: integer(1, nodesMax).default(1),
   zones: integer(1, nodesMax).default(1),
   partitions: z
     .int({ error: partitionsError })
@@ -94,6 +95,7 @@ const planSchema = object({
   }),
   // In files without this field, hinted handoff is on.
   hintedHandoff: z.boolean({ error: 'must be true or false' }).default(true),
+  hintBytesMax: integer(1, 1 << 30).optional(),
   workload: object({
     clients: count,
     operationsPerClient: count,
@@ -111,6 +113,7 @@ const planSchema = object({
     pipelinePerMillion: perMillion.default(0),
   }),
   mixedKeys: integer(0, 100_000).default(0),
+  transactionBursts: integer(0, 100_000).default(0),
   conditions: object({
     delayMicrosMin: micros,
     delayMicrosMax: micros,
@@ -167,10 +170,14 @@ export function formatScenario(scenario: Scenario): string {
 
 /** Finds fields that contradict each other. */
 function contradictionsOf(plan: SwarmPlan): string[] {
-  const { nodes, quorum, workload, conditions, disk, faults, frailNodes, durability } = plan;
+  const { nodes, workers, quorum, workload, conditions, disk, faults, frailNodes, durability } = plan;
   const { n, r, w } = quorum;
   const checks: readonly (readonly [isWrong: boolean, problem: string])[] = [
     [n > nodes, `plan.quorum.n is ${n}, but there are ${nodes} nodes`],
+    [
+      workers > 1 && (nodes % workers !== 0 || nodes / workers < Math.max(2, n)),
+      `plan.workers is ${workers}, so plan.nodes must be a multiple of it, for at least n and at least 2 machines`,
+    ],
     [r > n || w > n, `plan.quorum.r and .w are ${r} and ${w}, but must not be above n, which is ${n}`],
     [
       r + w <= n,

@@ -218,7 +218,7 @@ export class MixedClient {
 }
 
 /** Classifies a reply. Every error except `UNKNOWN` means that the request had no effect. */
-function outcomeOf(reply: unknown): Outcome {
+export function outcomeOf(reply: unknown): Outcome {
   if (typeof reply !== 'object' || reply === null || !('error' in reply)) return 'acknowledged';
   return String(reply.error).startsWith('UNKNOWN') ? 'unknown' : 'refused';
 }

@@ -17,6 +17,7 @@ import { RequestGathering } from '../../frontends/request-gathering.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { World } from '../kernel/simulation.ts';
+import type { StoreErrors } from './store-errors.ts';
 
 const observer = { log: () => {}, count: () => {} };
 
@@ -24,14 +25,17 @@ export class SimRedis {
   readonly #world: World;
   /** The frontend of each running node. A restarted node gets a new frontend. */
   readonly #servers = new WeakMap<NodeApi, ServerView>();
+  readonly #storeErrors: StoreErrors | undefined;
 
-  constructor(world: World) {
+  constructor(world: World, storeErrors?: StoreErrors) {
     this.#world = world;
+    this.#storeErrors = storeErrors;
   }
 
   /** Opens a session on `node`. `scope` is the node's simulated process. */
   sessionAt(node: NodeApi, scope: ProcessScope): Session {
-    const server = this.#servers.get(node) ?? this.#createServer(node, scope);
+    const server =
+      this.#servers.get(node) ?? this.#createServer(this.#storeErrors?.around(node) ?? node, scope);
     this.#servers.set(node, server);
     return new Session({ id: 1, server, address: 'client:1', localAddress: 'node:1' });
   }

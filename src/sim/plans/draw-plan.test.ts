@@ -12,8 +12,15 @@ type Wanted = readonly [what: string, isDrawn: (plan: SwarmPlan) => boolean];
 const hasMixedWrites = (plan: SwarmPlan): boolean =>
   plan.mixedKeys > 0 && mixedCaches(plan).caches !== undefined;
 
+const changingMembers = ['members-change', 'owners-move', 'settings-change'];
+
 const wanted: readonly Wanted[] = [
   ...[1, 2, 3, 4, 5, 6, 7, 8, 9].map((count): Wanted => [`${count} nodes`, ({ nodes }) => nodes === count]),
+  ['more than 9 nodes', ({ nodes }) => nodes > 9],
+  ...[1, 2].map((n): Wanted => [`N=${n} on more nodes`, ({ nodes, quorum }) => quorum.n === n && nodes > n]),
+  ['a small limit on hints', ({ hintBytesMax }) => hintBytesMax !== undefined],
+  ['store errors in transactions', (plan) => plan.faults.storeErrors && plan.mixedKeys > 0],
+  ['workers', ({ workers, scenario }) => workers > 1 || changingMembers.includes(scenario)],
   ['hints that count towards W', isSloppy],
   [
     'a strict quorum on more than N nodes',
@@ -31,7 +38,7 @@ const plans = Array.from({ length: 4_000 }, (_, seed) => planOfSeed(seed));
 const byScenario = grouped(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
-  test(`seeds draw ${name} with 1 to 9 nodes, sloppy and strict, W=1, caches and mixed writes`, () => {
+  test(`seeds draw ${name} with 1 to 20 nodes, workers, sloppy and strict, W=1, caches and mixed writes`, () => {
     const missing = wanted.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
     assert.deepEqual(
       missing.map(([what]) => what),

@@ -13,14 +13,21 @@ const dayMs = 86_400_000;
 /** Generates a random plan for the `durable-writes` scenario. Other scenarios derive their plans from it. */
 export function drawPlan(random: SimRandom): SwarmPlan {
   // Prefer three nodes. Every node then replicates every key, which reveals bugs soonest.
-  const nodes = random.pick([3, 3, 3, 3, 3, 3, 1, 2, 4, 5, 6, 7, 8, 9]);
-  const quorum = drawQuorum(random, Math.min(nodes, random.pick([3, 3, 5])));
+  const usual = {
+    machines: random.pick([3, 3, 3, 3, 3, 3, 1, 2, 4, 5, 6, 7, 8, 9]),
+    workers: 1,
+    n: random.pick([3, 3, 5]),
+  };
+  const { machines, workers, n } = { ...usual, ...drawUnusualSize(random.fork('size')) };
+  const nodes = machines * workers;
+  const quorum = drawQuorum(random, Math.min(machines, n));
   const frailNodes = random.below(4) === 0 ? frailNodesMax(quorum) : 0;
   const durability = drawDurability(random);
   const plan: SwarmPlan = {
     scenario: 'durable-writes',
     nodes,
-    zones: drawZones(random.fork('zones'), nodes),
+    workers,
+    zones: workers > 1 ? 1 : drawZones(random.fork('zones'), nodes),
     partitions: random.pick([1, 4, 16]),
     quorum,
     quorumMode: random.below(4) === 0 ? 'strict' : 'sloppy',
@@ -35,8 +42,10 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     },
     // Use a forked generator, so that this choice does not change the rest of the plan for existing seeds.
     hintedHandoff: random.fork('hints').below(6) !== 0,
+    ...(random.fork('hint limit').below(6) === 0 ? { hintBytesMax: 4_000 } : {}),
     workload: drawWorkload(random),
     mixedKeys: 0,
+    transactionBursts: 10,
     conditions: drawConditions(random),
     disk: random.below(4) === 0 ? { ...ordinaryDisk, syncMicrosMax: 30_000 } : ordinaryDisk,
     clockOffsetMsMax: random.pick([0, 20, 200]),
@@ -56,6 +65,20 @@ export function drawPlan(random: SimRandom): SwarmPlan {
   // no nodes on an earlier release, and no disk rollbacks.
   const mayMix = durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;
   return mayMix && random.fork('mixed keys').below(4) === 0 ? { ...plan, mixedKeys: 18 } : plan;
+}
+
+/** In a quarter of the runs, replaces the usual size: with workers, one or two replicas, up to 20 nodes, or several of these. */
+function drawUnusualSize(random: SimRandom): {
+  readonly machines?: number;
+  readonly workers?: number;
+  readonly n?: number;
+} {
+  if (random.below(4) !== 0) return {};
+  const n = random.pick([1, 2, 2, 3, 3, 3]);
+  if (random.below(8) === 0) return { machines: random.between(10, 20), n };
+  if (n < 3 && random.below(2) === 0) return { machines: random.between(2, 5), n };
+  const machines = random.between(Math.max(2, n), 4);
+  return { machines, workers: machines === 4 ? 2 : random.between(2, 3), n };
 }
 
 function drawUpgrade(random: SimRandom): Pick<SwarmPlan, 'upgradedAtMicros'> {

@@ -67,6 +67,8 @@ const kinds = {
   clockStepsOfAll: ({ random }) => random.fork('clocks').below(12) === 0,
   /** One wall clock is set back by seconds, and stays behind until fault injection ends. Only the `mixed-writes` scenario enables this. */
   clockLags: () => false,
+  /** A transaction or script of the mixed workload meets an error of the store when it accesses one of its keys. */
+  storeErrors: ({ random }) => random.fork('store errors').below(2) === 0,
   /** Bits flip in the durable log and checkpoints of frail nodes. */
   bitRot: ({ isFrail, on }) => isFrail && on(),
   /** Frail nodes restart with an older state of their disk, as if restored from a backup. */

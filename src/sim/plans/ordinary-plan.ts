@@ -10,6 +10,7 @@ import { uniqueValueBytesMin } from '../clients/unique-value.ts';
 export const ordinaryPlan: SwarmPlan = {
   scenario: 'durable-writes',
   nodes: 5,
+  workers: 1,
   zones: 1,
   partitions: 16,
   quorum: { n: 3, r: 2, w: 2 },
@@ -34,6 +35,7 @@ export const ordinaryPlan: SwarmPlan = {
     pipelinePerMillion: 100_000,
   },
   mixedKeys: 0,
+  transactionBursts: 0,
   conditions: healthyLink,
   disk: ordinaryDisk,
   clockOffsetMsMax: 20,

@@ -34,7 +34,16 @@ export function plannedCluster(
 ): SimCluster {
   const members = Array.from({ length: plan.nodes }, (_, index) => plannedMember(plan, index + 1, letter));
   const clocks = world.random.fork(network === undefined ? 'clocks' : `clocks ${letter}`);
-  const around = (max: number): number => clocks.between(-max, max);
+  /** Draws a value around 0 for each machine. Members that join later are machines of their own. */
+  const perMachine = (max: number): ((id: NodeId) => number) => {
+    const drawn = new Map<NodeId, number>();
+    return (id) => {
+      const machine = members.find((member) => member.id === id)?.node ?? id;
+      const value = drawn.get(machine) ?? clocks.between(-max, max);
+      drawn.set(machine, value);
+      return value;
+    };
+  };
   // In half of the runs with key groups, start at the first compatibility level, which has no groups. Some keys then exist before groups
   // are enabled.
   const isOlder = groups.length > 0 && world.random.fork('older').below(2) === 0;
@@ -58,8 +67,8 @@ export function plannedCluster(
     conditions: plan.conditions,
     ...(network === undefined ? {} : { network }),
     upgrade: plannedUpgrade(world, plan),
-    clockOffsetMs: () => around(plan.clockOffsetMsMax),
-    clockDriftPerMillion: () => around(plan.clockDriftPerMillionMax),
+    clockOffsetMs: perMachine(plan.clockOffsetMsMax),
+    clockDriftPerMillion: perMachine(plan.clockDriftPerMillionMax),
   });
 }
 
@@ -74,7 +83,11 @@ function plannedUpgrade(world: World, { upgradedAtMicros }: SwarmPlan): ClusterO
 }
 
 /** Returns the plan's member with the given 1-based number. */
-export function plannedMember({ zones }: SwarmPlan, number: number, letter = 'n'): Member {
+export function plannedMember({ zones, workers }: SwarmPlan, number: number, letter = 'n'): Member {
+  if (workers > 1) {
+    const { id: node } = memberNamed(`${letter}${number - ((number - 1) % workers)}`);
+    return { ...memberNamed(`${letter}${number}`), zone: node, node };
+  }
   const zone = zones === 1 ? '' : `machine ${((number - 1) % zones) + 1}`;
   return { ...memberNamed(`${letter}${number}`), zone };
 }

@@ -88,6 +88,7 @@ export function logStoreOf(plan: SwarmPlan): OpenStore {
       checkpointAfterBytes: plan.checkpointAfterBytes,
       compactionDeadBytesMin: plan.compactionDeadBytesMin,
       tailBytes: plan.logTailBytes,
+      ...(plan.hintBytesMax === undefined ? {} : { hintBytesPerTargetMax: plan.hintBytesMax }),
       ...(caches && { caches }),
     });
 }

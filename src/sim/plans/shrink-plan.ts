@@ -95,18 +95,21 @@ function addFaults(plan: SwarmPlan, add: Add): void {
 }
 
 function addSizes(plan: SwarmPlan, add: Add): void {
-  const { nodes, quorum, workload } = plan;
-  for (let fewer = 1; fewer < nodes; fewer++) {
+  const { nodes, workers, quorum, workload } = plan;
+  if (workers > 1) add('no workers', { nodes: nodes / workers, workers: 1 });
+  for (let fewer = workers > 1 ? 2 : 1; fewer < nodes / workers; fewer++) {
     const bounded = (count: number): number => Math.min(count, fewer);
     const { n, r, w } = quorum;
     const less = { n: bounded(n), r: bounded(r), w: bounded(w) };
     // Fewer replicas tolerate fewer frail nodes (nodes that may lose durable data). Skip this cluster size if the plan has too many frail
     // nodes for it.
     if (plan.frailNodes > frailNodesMax(less)) continue;
-    add(`nodes ${fewer}`, { nodes: fewer, quorum: less });
+    add(`nodes ${fewer * workers}`, { nodes: fewer * workers, quorum: less });
   }
   for (const mixedKeys of [0, 6, 18])
     if (mixedKeys < plan.mixedKeys) add(`mixedKeys ${mixedKeys}`, { mixedKeys });
+  if (plan.hintBytesMax !== undefined) add('no small limit on hints', { hintBytesMax: undefined });
+  if (plan.transactionBursts > 0) add('no marking transactions', { transactionBursts: 0 });
   if (plan.zones > 1) add('one zone', { zones: 1 });
   const less = (field: keyof Workload, to: number): void => {
     if (to < workload[field]) add(`${field} ${to}`, { workload: { ...workload, [field]: to } });

@@ -33,8 +33,11 @@ export interface Workload {
 export interface SwarmPlan {
   /** The name of the scenario in `scenario-list.ts`. */
   readonly scenario: string;
+  /** The number of members. Each worker is a member. */
   readonly nodes: number;
-  /** The number of machines, over which the nodes are spread round-robin; 1 if zones are not used. */
+  /** The number of consecutive members that are the workers of one machine. They share its clock, its power supply and its disk's fate. */
+  readonly workers: number;
+  /** The number of zones, over which the nodes are spread round-robin; 1 if zones are not used. With workers, each machine is a zone. */
   readonly zones: number;
   readonly partitions: number;
   readonly quorum: QuorumSettings;
@@ -43,9 +46,13 @@ export interface SwarmPlan {
   readonly timing: Timing;
   /** Whether hinted handoff is enabled. If not, anti-entropy alone must repair the replicas that missed writes. */
   readonly hintedHandoff: boolean;
+  /** The limit on a node's hints for one replica; the store's own limit if absent. */
+  readonly hintBytesMax?: number | undefined;
   readonly workload: Workload;
   /** The number of keys for the mixed workload (`mixed-load.ts`), which runs alongside the scenario's own workload: 0, or at least 2. */
   readonly mixedKeys: number;
+  /** The number of bursts of marking transactions (`marking-transactions.ts`) that accompany the mixed workload. */
+  readonly transactionBursts: number;
   readonly conditions: LinkConditions;
   readonly disk: DiskLatency;
   readonly clockOffsetMsMax: number;
@@ -57,8 +64,8 @@ export interface SwarmPlan {
    */
   readonly upgradedAtMicros?: number | undefined;
   /**
-   * The number of frail nodes, whose disks may lose durable data. They come first in the cluster's node list. If W or more nodes are frail,
-   * no guarantee holds.
+   * The number of frail machines, whose disks may lose durable data. They come first in the cluster's node list. If W or more are frail, no
+   * guarantee holds.
    */
   readonly frailNodes: number;
   /** The average interval between two faults of the same kind. */
@@ -97,8 +104,21 @@ export function powerTakesWrites(plan: SwarmPlan): boolean {
 }
 
 /** Whether hints may count towards R and W. If so, a read may miss an acknowledged write until the hints are delivered. */
-export function isSloppy({ quorumMode, nodes, quorum }: SwarmPlan): boolean {
-  return quorumMode === 'sloppy' && nodes > quorum.n;
+export function isSloppy({ quorumMode, nodes, workers, quorum }: SwarmPlan): boolean {
+  return quorumMode === 'sloppy' && nodes / workers > quorum.n;
+}
+
+/** The members of a list, in node order, whose disks may lose durable data. */
+export function frailAmong<Node>(
+  nodes: readonly Node[],
+  { frailNodes, workers }: SwarmPlan,
+): readonly Node[] {
+  return nodes.slice(0, frailNodes * workers);
+}
+
+/** Makes each member a machine of its own, for scenarios that add and remove members one at a time. */
+export function withoutWorkers(plan: SwarmPlan): SwarmPlan {
+  return { ...plan, workers: 1 };
 }
 
 /** Adjusts a plan so that R is at least a majority and disks never lose acknowledged data. The quorum mode is unchanged. */

@@ -35,7 +35,13 @@ import { plannedCluster } from '../plans/planned-cluster.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { World } from '../kernel/simulation.ts';
-import { isSloppy, losesDurableBytes, powerTakesWrites, type SwarmPlan } from '../plans/swarm-plan.ts';
+import {
+  frailAmong,
+  isSloppy,
+  losesDurableBytes,
+  powerTakesWrites,
+  type SwarmPlan,
+} from '../plans/swarm-plan.ts';
 import { rest } from './rest.ts';
 import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
@@ -137,7 +143,7 @@ class DurableWrites {
     this.#history = history;
     this.#cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
     this.#mixed = new MixedLoad({ world, plan, cluster: this.#cluster });
-    const frail = losesDurableBytes(plan) ? this.#cluster.nodes.slice(0, plan.frailNodes) : [];
+    const frail = losesDurableBytes(plan) ? frailAmong(this.#cluster.nodes, plan) : [];
     this.#frail = new Set(frail.map((node) => node.id));
     const random = world.random.fork('checking client');
     this.#client = new SimClient({ world, history: this.#history, random });

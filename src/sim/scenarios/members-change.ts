@@ -20,7 +20,7 @@ import { SimClient } from '../clients/sim-client.ts';
 import { keyNames, runWorkload } from '../clients/workload.ts';
 import { misplacedIn } from '../held-by-nodes.ts';
 import { plannedCluster, plannedMember } from '../plans/planned-cluster.ts';
-import type { SwarmPlan } from '../plans/swarm-plan.ts';
+import { withoutWorkers, type SwarmPlan } from '../plans/swarm-plan.ts';
 import { withFloors } from './deletes-stay.ts';
 import { rest } from './rest.ts';
 import { mixedCaches, MixedLoad } from './mixed-load.ts';
@@ -64,7 +64,7 @@ export const membersChange: Scenario = {
  * exist only as hints.
  */
 function withChangingMembers(plan: SwarmPlan): SwarmPlan {
-  const withFastFloors = withFloors(plan);
+  const withFastFloors = withFloors(withoutWorkers(plan));
   const { workload } = withFastFloors;
   return {
     ...withFastFloors,

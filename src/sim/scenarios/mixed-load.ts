@@ -4,20 +4,25 @@
  * cache renews (rewrites) recently read keys to protect them from eviction.
  *
  * This is the main workload of the `mixed-writes` scenario. If the plan's `mixedKeys` is above 0, other scenarios run it as an additional
- * workload, on separate keys. The checker (`only-later-writes-win.ts`) uses only the replies that clients received.
+ * workload, on separate keys. The checker (`only-later-writes-win.ts`) uses only the replies that clients received. Transactions
+ * on further keys (`marking-transactions.ts`) check that no request takes effect in part, or after it was refused.
  */
 
 import type { NodeConfig } from '../../core/config.ts';
+import { allOrNothing } from '../checkers/all-or-nothing.ts';
 import type { Violation } from '../checkers/broken-promise.ts';
 import { describeOperation, onlyLaterWritesWin } from '../checkers/only-later-writes-win.ts';
 import { History } from '../clients/history.ts';
+import { MarkingTransactions } from '../clients/marking-transactions.ts';
 import { MixedClient, type MixedCluster } from '../clients/mixed-client.ts';
 import { readSettled, sendMixedRequests } from '../clients/mixed-workload.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import { runCommands, SimRedis } from '../clients/sim-redis.ts';
+import { StoreErrors } from '../clients/store-errors.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { clockLagMsMax } from '../fault-injector.ts';
 import { isSloppy, losesDurableBytes, type SwarmPlan } from '../plans/swarm-plan.ts';
+import type { SimNode } from '../sim-node.ts';
 import { rest } from './rest.ts';
 import { brokenBy, type Stage } from './under-faults.ts';
 
@@ -44,6 +49,8 @@ export class MixedLoad {
   readonly client: MixedClient;
   readonly keys: readonly string[];
   readonly #stage: Stage;
+  readonly #storeErrors: StoreErrors;
+  readonly #transactions: MarkingTransactions;
   #rounds = 0;
   #endMicros = 0;
 
@@ -51,7 +58,9 @@ export class MixedLoad {
   constructor(stage: Stage, { membersChange = false }: { readonly membersChange?: boolean } = {}) {
     const { plan } = stage;
     this.#stage = stage;
-    this.client = new MixedClient(connect(stage, { membersChange }));
+    this.#storeErrors = new StoreErrors(stage.world);
+    this.client = new MixedClient(connectClients(stage, { membersChange, storeErrors: this.#storeErrors }));
+    this.#transactions = new MarkingTransactions(this.client.cluster);
     this.keys = Array.from({ length: plan.mixedKeys }, (_, index) => keyName(index));
   }
 
@@ -79,10 +88,17 @@ export class MixedLoad {
       await world.sleep(Math.floor((index * durationMicros) / fillers));
       await this.client.cluster.redis([['SET', `${cachePrefix}filler-${index}`, 'x'.repeat(fillerBytes)]]);
     };
+    this.#storeErrors.isOn = this.#stage.plan.faults.storeErrors;
     await Promise.all([
+      this.#transactions.send(
+        this.#stage.plan.transactionBursts,
+        durationMicros,
+        random.fork('transactions'),
+      ),
       sendMixedRequests(this.client, { keys: this.keys, durationMicros, random, ...rush }),
       ...Array.from({ length: fillers }, fill),
     ]);
+    this.#storeErrors.isOn = false;
     this.#endMicros = world.scheduler.nowMicros;
   }
 
@@ -91,7 +107,9 @@ export class MixedLoad {
     if (this.#rounds === 0) return [];
     const troubles = await rest(this.#stage);
     const unread = troubles.length === 0 ? await readSettled(this.client, this.keys) : [];
+    if (troubles.length === 0) unread.push(...(await this.#transactions.readSettled()));
     return [
+      ...allOrNothing(this.#transactions),
       ...onlyLaterWritesWin({
         operations: this.client.operations,
         skewMicros: skewMicrosOf(this.#stage.plan, this.#endMicros),
@@ -123,13 +141,23 @@ function skewMicrosOf(plan: SwarmPlan, elapsedMicros: number): number {
 }
 
 /** The simulated cluster as clients see it. Each request goes to a random node. */
-function connect(
+export function connectClients(
   { world, cluster, plan }: Stage,
-  { membersChange }: { readonly membersChange: boolean },
+  options: {
+    readonly membersChange?: boolean;
+    readonly storeErrors?: StoreErrors;
+    readonly stream?: string;
+    readonly avoidsDownNodes?: boolean;
+  },
 ): MixedCluster {
-  const random = world.random.fork('mixed clients');
+  const { membersChange = false, storeErrors, stream = 'mixed clients', avoidsDownNodes = false } = options;
+  const random = world.random.fork(stream);
+  const pickNode = (): SimNode => {
+    const serving = avoidsDownNodes ? cluster.nodes.filter(({ isServing }) => isServing) : [];
+    return random.pick(serving.length > 0 ? serving : cluster.nodes);
+  };
   const client = new SimClient({ world, history: new History(), random: random.fork('travel') });
-  const frontends = new SimRedis(world);
+  const frontends = new SimRedis(world, storeErrors);
   const mayLoseDisk = membersChange || losesDurableBytes(plan);
   return {
     quorum: plan.quorum,
@@ -137,7 +165,7 @@ function connect(
     nowMicros: () => world.scheduler.nowMicros,
     sleep: (micros) => world.sleep(micros),
     redis: async (commands) => {
-      const node = random.pick(cluster.nodes);
+      const node = pickNode();
       const answer = await client.call(node, async (api) => {
         if (node.scope === undefined) return { kind: 'not-sent' } as const;
         const reply = await runCommands(frontends.sessionAt(api, node.scope), commands);
@@ -148,7 +176,7 @@ function connect(
     },
     writeAtOne: async (key, value) => {
       const request = { key: encoder.encode(key), w: 1 };
-      const { kind } = await client.call(random.pick(cluster.nodes), (api) =>
+      const { kind } = await client.call(pickNode(), (api) =>
         value === undefined ? api.delete(request) : api.put({ ...request, value: encoder.encode(value) }),
       );
       if (kind === 'refused' || kind === 'not-sent') return 'refused';

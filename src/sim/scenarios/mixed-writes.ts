@@ -26,6 +26,7 @@ const rarePaths = [
   'mixed.transaction',
   'mixed.set-w1',
   'mixed.locks',
+  'fault.storeErrors',
   'groups.named',
   'caches.kept',
   'caches.trimmed',

@@ -39,7 +39,7 @@ import { misplacedIn } from '../held-by-nodes.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { plannedCluster, plannedMember } from '../plans/planned-cluster.ts';
-import type { SwarmPlan } from '../plans/swarm-plan.ts';
+import { withoutWorkers, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import { ListClient } from './agreed-changes.ts';
@@ -90,7 +90,7 @@ export const ownersMove: Scenario = { name: 'owners-move', rarePaths, planFrom: 
  * Adjusts the seed's plan: the tombstone GC watermark advances fast, and the workload is slowed down to span several membership changes.
  */
 function withMovingOwners(plan: SwarmPlan): SwarmPlan {
-  const withFastFloors = withFloors(plan);
+  const withFastFloors = withFloors(withoutWorkers(plan));
   const { operationsPerClient, burstMax, pauseMicrosMax } = withFastFloors.workload;
   const pauses = Math.ceil((2 * operationsPerClient) / (1 + burstMax));
   return {

@@ -26,7 +26,6 @@ import { SimClient } from '../clients/sim-client.ts';
 import { keyNames, runWorkload } from '../clients/workload.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { formatDot } from '../../core/record/dot.ts';
-import { sumsOf } from '../held-by-nodes.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { isSloppy, type SwarmPlan } from '../plans/swarm-plan.ts';
@@ -223,7 +222,7 @@ class RegionStory extends TwoRegions {
     readonly mayBeLost: ReadonlySet<Operation>;
     readonly troubles: readonly string[];
   }): Promise<Violation[]> {
-    const { partitions, quorum } = this.#plan;
+    const { quorum } = this.#plan;
     const all = [...new Set([first, ofFollower, ofHome])].flatMap(({ operations }) => operations);
     const certain = all.filter((operation) => !mayBeLost.has(operation));
     const others = all.filter((operation) => !ofHome.operations.includes(operation));
@@ -234,16 +233,8 @@ class RegionStory extends TwoRegions {
     const isFree = ({ key }: Operation): boolean => freed !== undefined && key.startsWith(freed);
     const writtenThere = ofFollower.operations.filter(isFree);
     const judgedThere = withForgottenDeletes(writtenThere, writtenThere, first.operations);
-    const sumsNow = (): ReturnType<typeof sumsOf> => {
-      const there = sumsOf(follower, partitions);
-      return sumsOf(home, partitions).map(({ partition, sums }) => ({
-        partition,
-        sums: [...sums, ...(there[partition]?.sums ?? [])],
-      }));
-    };
     // Wait for the regions to converge, since each region purges expired values at a slightly different time.
-    const areEqual = (): boolean => replicasConverge({ copies: [], sums: sumsNow() }).length === 0;
-    await home.waitUntil(areEqual, equalWithinMicros, 200_000);
+    await home.waitUntil(() => this.areEqual(), equalWithinMicros, 200_000);
     return [
       ...acknowledgedWritesSurvive({
         history: certain,
@@ -257,7 +248,7 @@ class RegionStory extends TwoRegions {
             ...readsNeverGoBack({ history: judgedThere, readQuorumsMeet }),
             ...followersNeverGoBack({ reads: ofFollower.operations, writes: all }),
           ]),
-      ...replicasConverge({ copies: [], sums: sumsNow() }),
+      ...replicasConverge({ copies: [], sums: this.sums() }),
       ...regionsShowTheSame(here, there),
       ...everythingIsServed({ troubles, finalOperations: [...here, ...there], withinMicros: 10_000_000 }),
     ];

@@ -7,10 +7,12 @@ import { deletesStayScenario } from './deletes-stay.ts';
 import { durableWrites } from './durable-writes.ts';
 import { groupTransfers } from './group-transfers.ts';
 import { homeRequests } from './home-requests.ts';
+import { longOutage } from './long-outage.ts';
 import { membersChange } from './members-change.ts';
 import { messages } from './messages.ts';
 import { mixedWrites } from './mixed-writes.ts';
 import { ownersMove } from './owners-move.ts';
+import { partialFailover } from './partial-failover.ts';
 import { regions } from './regions.ts';
 import type { Scenario } from './scenario.ts';
 import { settingsChange } from './settings-change.ts';
@@ -22,6 +24,8 @@ import { smallDisks } from './small-disks.ts';
  * own random stream, so adding a scenario affects only the seeds that pick the new scenario.
  */
 const choices: readonly { readonly scenario: Scenario; readonly oneIn: number; readonly stream: string }[] = [
+  { scenario: longOutage, oneIn: 12, stream: 'long outage' },
+  { scenario: partialFailover, oneIn: 24, stream: 'partial failover' },
   { scenario: homeRequests, oneIn: 24, stream: 'home requests' },
   { scenario: regions, oneIn: 16, stream: 'regions' },
   { scenario: siblings, oneIn: 12, stream: 'siblings' },

@@ -13,7 +13,7 @@ import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { plannedCluster, plannedMember } from '../plans/planned-cluster.ts';
-import type { SwarmPlan } from '../plans/swarm-plan.ts';
+import { withoutWorkers, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { rest } from './rest.ts';
 import { mixedCaches, MixedLoad } from './mixed-load.ts';
@@ -34,7 +34,7 @@ const nodesMax = 6;
 export const settingsChange: Scenario = {
   name: 'settings-change',
   rarePaths,
-  planFrom: (plan) => ({ ...siblings.planFrom(plan), scenario: 'settings-change' }),
+  planFrom: (plan) => ({ ...siblings.planFrom(withoutWorkers(plan)), scenario: 'settings-change' }),
   play,
 };
 

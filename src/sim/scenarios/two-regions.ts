@@ -4,7 +4,9 @@
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
+import { replicasConverge } from '../checkers/replicas-converge.ts';
 import { FaultInjector } from '../fault-injector.ts';
+import { sumsOf } from '../held-by-nodes.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { healthyLink } from '../network/link-conditions.ts';
@@ -116,6 +118,19 @@ export class TwoRegions {
   mend(): void {
     this.#world.note('the regions can reach each other again');
     this.eu.network.rejoin(...this.#sides);
+  }
+
+  /** The Merkle hashes of each partition, on its replicas in both regions. */
+  sums(): ReturnType<typeof sumsOf> {
+    const there = sumsOf(this.us, this.#plan.partitions);
+    return sumsOf(this.eu, this.#plan.partitions).map(({ partition, sums }) => ({
+      partition,
+      sums: [...sums, ...(there[partition]?.sums ?? [])],
+    }));
+  }
+
+  areEqual(): boolean {
+    return replicasConverge({ copies: [], sums: this.sums() }).length === 0;
   }
 
   /** Waits until both regions are quiescent; resolves to a message for each problem. */

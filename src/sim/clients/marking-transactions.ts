@@ -1,0 +1,96 @@
+/**
+ * Transactions and scripts that leave a unique mark in each of their keys, so that the marks show exactly which commands took effect
+ * (`checkers/all-or-nothing.ts`). A mark is a hash field named after the transaction's id.
+ */
+
+import type { SimRandom } from '../kernel/sim-random.ts';
+import { outcomeOf, type MixedCluster } from './mixed-client.ts';
+import type { MixedOperation } from './mixed-history.ts';
+
+export interface MarkingTransaction {
+  readonly id: number;
+  readonly keys: readonly string[];
+  readonly outcome: MixedOperation['outcome'];
+}
+
+/** The marks in some keys, as one atomic read saw them. */
+export interface MarksRead {
+  readonly marks: ReadonlyMap<string, ReadonlySet<number>>;
+  /** Whether the read began after the last fault, once the replicas had converged. */
+  readonly isSettled: boolean;
+}
+
+/** Where `{}` defines key groups, transactions on the tagged keys alone share batches. */
+const keyPools = [
+  ['marks:{7}a', 'marks:{7}b', 'marks:{7}c'],
+  ['marks:1', 'marks:2', 'marks:3', 'marks:{7}a'],
+] as const;
+const allKeys = [...new Set(keyPools.flat())];
+/** Transactions are sent in bursts of up to this many, so that they meet in batches. */
+const burstMax = 4;
+/** A TTL needs a majority of the clocks, so setting one can fail in the middle of a transaction. It outlasts every run. */
+const ttlSeconds = String(365 * 86_400);
+const settledTriesMax = 10;
+const settledPauseMicros = 300_000;
+
+/** Ignores the errors of its commands, as far as a script can. */
+const script = `for _, key in ipairs(KEYS) do
+  pcall(redis.pcall, 'HSET', key, ARGV[1], 'x')
+  redis.pcall('EXPIRE', key, ARGV[2])
+end`;
+
+export class MarkingTransactions {
+  readonly transactions: MarkingTransaction[] = [];
+  readonly reads: MarksRead[] = [];
+  readonly #cluster: MixedCluster;
+  #lastId = 0;
+
+  constructor(cluster: MixedCluster) {
+    this.#cluster = cluster;
+  }
+
+  /** Sends `bursts` bursts of transactions at random times, each followed by a read. */
+  async send(bursts: number, durationMicros: number, random: SimRandom): Promise<void> {
+    const burst = async (): Promise<void> => {
+      const [pool, count] = [random.pick(keyPools), random.between(1, burstMax)];
+      await this.#cluster.sleep(random.below(durationMicros));
+      await Promise.all(Array.from({ length: count }, () => this.#mark(pool, random)));
+      await this.#read(pool, { isSettled: false });
+    };
+    await Promise.all(Array.from({ length: bursts }, burst));
+  }
+
+  /** Reads all keys after the last fault. Resolves to the keys that could not be read. */
+  async readSettled(): Promise<readonly string[]> {
+    for (let tries = 0; tries < settledTriesMax; tries++) {
+      if (this.transactions.length === 0 || (await this.#read(allKeys, { isSettled: true }))) return [];
+      await this.#cluster.sleep(settledPauseMicros);
+    }
+    return allKeys;
+  }
+
+  async #mark(pool: readonly string[], random: SimRandom): Promise<void> {
+    const id = ++this.#lastId;
+    const first = random.below(pool.length);
+    const keys = [...pool.slice(first), ...pool.slice(0, first)].slice(0, random.between(2, 3));
+    const marking = keys.flatMap((key) => [
+      ['HSET', key, String(id), 'x'],
+      ['EXPIRE', key, ttlSeconds],
+    ]);
+    const reply = await this.#cluster.redis(
+      random.below(2) === 0
+        ? [['MULTI'], ...marking, ['EXEC']]
+        : [['EVAL', script, String(keys.length), ...keys, String(id), ttlSeconds]],
+    );
+    this.transactions.push({ id, keys, outcome: outcomeOf(reply) });
+  }
+
+  async #read(keys: readonly string[], { isSettled }: Pick<MarksRead, 'isSettled'>): Promise<boolean> {
+    const reply = await this.#cluster.redis([['MULTI'], ...keys.map((key) => ['HKEYS', key]), ['EXEC']]);
+    const lists: readonly unknown[] = Array.isArray(reply) ? reply : [];
+    if (lists.length === 0 || !lists.every((list) => Array.isArray(list))) return false;
+    const marks = new Map(keys.map((key, at) => [key, new Set(lists[at]?.map(Number))]));
+    this.reads.push({ marks, isSettled });
+    return true;
+  }
+}

@@ -1,0 +1,72 @@
+/** Takes a backup of a simulated cluster and merges it back, as `backup` and `restore --merge` do, but without HTTP. */
+
+import { crc32 } from '../core/crc32.ts';
+import type { StoredRecord } from '../core/record/record.ts';
+import { writeFormer } from '../frontends/http/kv/unless-newer.ts';
+import { BackupRecords } from '../replica/backup/backup-records.ts';
+import { History } from './clients/history.ts';
+import { SimClient } from './clients/sim-client.ts';
+import { SimDisk } from './disk/sim-disk.ts';
+import { ProcessScope } from './kernel/process-scope.ts';
+import { SimClock, SimClockHardware } from './kernel/sim-clock.ts';
+import type { Stage } from './scenarios/under-faults.ts';
+import type { SimNode } from './sim-node.ts';
+
+const folder = 'backups/taken';
+
+/** Resolves to the records of a new backup; undefined if so many nodes are missing from it that it may lack acknowledged writes. */
+export async function takeBackup({
+  world,
+  cluster,
+  plan,
+}: Stage): Promise<readonly StoredRecord[] | undefined> {
+  const random = world.random.fork('backup');
+  const client = new SimClient({ world, history: new History(), random });
+  const copies = (await Promise.all(cluster.nodes.map((node) => copyNode(client, node)))).flatMap(
+    (copy) => copy ?? [],
+  );
+  if (cluster.nodes.length - copies.length >= plan.quorum.w) return undefined;
+  const { scheduler } = world;
+  const scope = new ProcessScope('backup', scheduler);
+  const clock = new SimClock({ hardware: new SimClockHardware({ scheduler }), scheduler, random, scope });
+  const { partitions } = plan;
+  const backup = await BackupRecords.open(copies, { partitions, checksum: crc32, clock, random });
+  const records: StoredRecord[] = [];
+  for (let partition = 0; partition < partitions; partition++) {
+    for await (const page of backup.pagesOf(partition)) records.push(...page);
+  }
+  await backup[Symbol.asyncDispose]();
+  scope.kill();
+  return records;
+}
+
+/** Makes a node copy its store, and moves the copy to a disk of its own. */
+async function copyNode(client: SimClient, node: SimNode): Promise<SimDisk | undefined> {
+  const { kind } = await client.call(node, (api) =>
+    api.operator.backup(folder).then(
+      () => ({ kind: 'copied' }),
+      () => ({ kind: 'failed' }),
+    ),
+  );
+  const copy = new SimDisk();
+  for (const path of node.disk.paths().filter((each) => each.startsWith(`${folder}/`))) {
+    copy.writeNow(path.slice(folder.length + 1), node.disk.readNow(path) ?? new Uint8Array(0));
+    node.disk.removeNow(path);
+  }
+  return kind === 'copied' ? copy : undefined;
+}
+
+/** Writes the records unless the cluster has newer versions. Large collections, which are merged in parts over HTTP, are left out. */
+export async function mergeBackup(
+  { world, cluster }: Stage,
+  records: readonly StoredRecord[],
+): Promise<void> {
+  const random = world.random.fork('merge');
+  const client = new SimClient({ world, history: new History(), random });
+  for (const { key, version } of records.filter(({ isTree }) => !isTree)) {
+    const { dot: writtenAs, tombstone: isDelete, value, contentType, expiresAtMs } = version;
+    await client.call(random.pick(cluster.nodes.filter(({ isServing }) => isServing)), (api) =>
+      writeFormer(api, { key, value, contentType, expiresAtMs }, { writtenAs, isDelete }),
+    );
+  }
+}
