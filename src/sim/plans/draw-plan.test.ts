@@ -34,7 +34,7 @@ const wanted: readonly Wanted[] = [
   ],
 ];
 
-const plans = Array.from({ length: 4_000 }, (_, seed) => planOfSeed(seed));
+const plans = Array.from({ length: 12_000 }, (_, seed) => planOfSeed(seed));
 const byScenario = grouped(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {

@@ -180,18 +180,18 @@ test('below compatibility level 5 no field gets an expiry, and the refusal chang
     'HGETEX k EX 10 FIELDS 1 a',
     restore,
   ];
-  for (const request of [
-    'MULTI',
-    'HSETEX k KEEPTTL FIELDS 1 a 1',
-    ...refused,
-    'HTTL k FIELDS 1 a',
-    'HGETALL k',
-  ])
-    await ask(client, request);
-  const [first, ...replies] = (await ask(client, 'EXEC')) as readonly unknown[];
-  assert.deepEqual([first, ...replies.slice(-2)], [1, [-1], ['a', '1']]);
-  for (const reply of replies.slice(0, -2))
-    assert.match(String(reply), /^-ERR hash fields that expire need compatibility level 5/);
+  assert.equal(await ask(client, 'HSETEX k KEEPTTL FIELDS 1 a 1'), 1);
+  for (const request of refused) {
+    for (const queued of ['MULTI', 'HSET k b 2', request]) await ask(client, queued);
+    assert.match(
+      String(await ask(client, 'EXEC')),
+      /^-ERR hash fields that expire need compatibility level 5/,
+    );
+  }
+  assert.deepEqual(
+    [await ask(client, 'HTTL k FIELDS 1 a'), await ask(client, 'HGETALL k')],
+    [[-1], ['a', '1']],
+  );
 });
 
 test('WAITAOF is refused where writes are acknowledged before their fsync', async (context) => {
