@@ -7,8 +7,8 @@
  */
 
 import { createHash } from 'node:crypto';
-import { createReadStream, existsSync } from 'node:fs';
-import { open, readFile, rename, rm, stat } from 'node:fs/promises';
+import { constants, createReadStream } from 'node:fs';
+import { appendFile, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import * as z from 'zod';
@@ -23,7 +23,7 @@ import { packageVersion } from '../../program/version.ts';
 import type { LongTask } from '../long-task.ts';
 
 export const manifestName = 'backup.json';
-/** This file exists while a backup is in progress, and locks other backups out of the folder. */
+/** This file exists while a backup is in progress, and locks other backups out of the folder. It lists the node folders. */
 const unfinishedName = `${manifestName}.tmp`;
 const format = 1;
 
@@ -80,9 +80,16 @@ export async function beginManifest(folder: string): Promise<boolean> {
   }
 }
 
-/** Whether a backup was begun in the folder, and neither finished nor given up. */
-export function hasUnfinishedManifest(folder: string): boolean {
-  return existsSync(join(folder, unfinishedName));
+/** Notes a node's folder before it is created, so that the folder can be told from others if the backup is interrupted. */
+export async function noteNodeFolder(folder: string, id: NodeId): Promise<void> {
+  await appendFile(join(folder, unfinishedName), `${id}\n`, {
+    flag: constants.O_WRONLY | constants.O_APPEND,
+  });
+}
+
+/** The node folders of an unfinished backup. Rejects with `ENOENT` if the folder has no such backup. */
+export async function readNodeFolders(folder: string): Promise<readonly string[]> {
+  return (await readFile(join(folder, unfinishedName), 'utf8')).split('\n');
 }
 
 /** Removes the lock file that `beginManifest` created, after which `writeManifest` fails. */
@@ -101,6 +108,7 @@ export async function writeManifest(folder: string, manifest: BackupManifest): P
   const temporary = join(folder, unfinishedName);
   {
     await using file = await open(temporary, 'r+');
+    // The manifest names each node too, so it is longer than the list that it overwrites.
     await file.writeFile(`${text}\n`);
     await file.sync();
   }

@@ -10,7 +10,7 @@ import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { foundingRecord } from '../../core/ring/cluster-record.ts';
 import { lockDirectory } from '../../platform/disk/directory-lock.ts';
 import { ownIdentity } from '../../platform/disk/process-identity.ts';
-import { beginManifest, writeManifest } from './backup-manifest.ts';
+import { beginManifest, noteNodeFolder, writeManifest } from './backup-manifest.ts';
 import { BackupSeries } from './backup-series.ts';
 import { clearInterrupted } from './interrupted-backup.ts';
 
@@ -21,6 +21,7 @@ async function begin(folder: string, name: string): Promise<string> {
   const backup = join(folder, name);
   mkdirSync(join(backup, 'n1'), { recursive: true });
   await beginManifest(backup);
+  await noteNodeFolder(backup, 'n1' as NodeId);
   return backup;
 }
 
@@ -104,10 +105,11 @@ test('an unfinished backup is removed only once its writer is gone', async (cont
   assert.deepEqual(readdirSync(folder).toSorted(), [day(2), day(3), day(4)]);
 });
 
-test('a frozen writer on another machine cannot finish a backup that was removed', async (context) => {
+test('a frozen writer on another machine cannot finish a backup that was removed, and other files stay', async (context) => {
   const backup = await begin(await temporaryFolder(context), 'monday');
   for (const name of ['lock-1-5-deadbeef-4-other-host', 'notes.txt']) writeFileSync(join(backup, name), '');
+  mkdirSync(join(backup, 'tuesday'));
   assert.ok(await clearInterrupted(backup, { staleAfterMs: 10 }));
   await assert.rejects(finish(backup, { id: shop }), { code: 'ENOENT' });
-  assert.deepEqual(readdirSync(backup), ['notes.txt']);
+  assert.deepEqual(readdirSync(backup).toSorted(), ['notes.txt', 'tuesday']);
 });

@@ -11,26 +11,26 @@ import { join } from 'node:path';
 
 import { isLockAbandoned, type DirectoryLockOptions } from '../../platform/disk/directory-lock.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
-import { dropManifest, hasUnfinishedManifest, manifestName } from './backup-manifest.ts';
+import { dropManifest, manifestName, readNodeFolders } from './backup-manifest.ts';
 
-/** Empties the folder if it has an unfinished backup whose writer is gone. Returns whether it did. */
+/** Removes the files of an unfinished backup whose writer is gone, and nothing else in the folder. Returns whether it did. */
 export async function clearInterrupted(
   folder: string,
   options: Pick<DirectoryLockOptions, 'staleAfterMs'> = {},
 ): Promise<boolean> {
   try {
-    if (!hasUnfinishedManifest(folder) || !(await isLockAbandoned(folder, options))) return false;
+    const nodes = await readNodeFolders(folder);
+    if (!(await isLockAbandoned(folder, options))) return false;
     await dropManifest(folder);
     if (existsSync(join(folder, manifestName))) return false;
-    for (const entry of await readdir(folder, { withFileTypes: true })) {
-      // A backup writes only its lock file, and a folder for each node.
-      if (entry.isDirectory() || entry.name.startsWith('lock-'))
-        await rm(join(folder, entry.name), { recursive: true, force: true });
+    for (const name of await readdir(folder)) {
+      if (nodes.includes(name) || /^lock-\d+-\d+-/.test(name))
+        await rm(join(folder, name), { recursive: true, force: true });
     }
     return true;
   } catch (error) {
-    // A concurrent backup has removed the folder, or it belongs to another user.
-    if (['ENOENT', 'EACCES'].includes(errnoOf(error) ?? '')) return false;
+    // There is no unfinished backup, or it belongs to another user.
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(errnoOf(error) ?? '')) return false;
     throw error;
   }
 }

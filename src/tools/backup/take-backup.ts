@@ -25,6 +25,7 @@ import {
   checksumOf,
   dropManifest,
   missingIn,
+  noteNodeFolder,
   writeManifest,
   type BackupFile,
   type NodeBackup,
@@ -166,6 +167,7 @@ async function takeOver(
   { backupFolder, onNode }: Destination,
 ): Promise<CopiedNode> {
   const folder = join(backupFolder, copy.id);
+  await noteNodeFolder(backupFolder, copy.id);
   await makeFolderOf(node, copy.id, folder);
   const linked = new Set<string>();
   // Link all files before computing any checksum. Checksums are slow, and the node removes its copy after a period without requests for it.
