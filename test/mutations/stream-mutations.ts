@@ -18,7 +18,7 @@ export const streamMutations: readonly Mutation[] = [
     name: 'stream-entry-for-one-consumer',
     guarantee: 'an entry that a consumer got is given to no other one of its group',
     file: deliveries,
-    find: 'group.moveTo({ lastId, entriesRead });',
+    find: 'group.moveTo(entries.reduce((position, { id }) => counter.after(position, id), before));',
     replace: '',
     tests: [stories],
   },

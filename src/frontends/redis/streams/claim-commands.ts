@@ -11,7 +11,14 @@ import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { integerOf } from '../numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
-import { entriesOf, consumerNames, seeConsumer, type Delivered, type GroupOnKey } from './deliveries.ts';
+import {
+  entriesOf,
+  consumerNames,
+  seeConsumer,
+  seePoll,
+  type Delivered,
+  type GroupOnKey,
+} from './deliveries.ts';
 import { entryReply, idReply } from './entry-replies.ts';
 import { idOfWord, idsBetween, startOf } from './id-words.ts';
 import { integerIn } from '../../values/whole-number.ts';
@@ -160,7 +167,8 @@ function claim(cell: KeyCell, words: Words): Reply {
       claimed.push(options.onlyIds ? idReply(id) : entryReply(entry));
     }
   }
-  if (isAhead || claimer.hasChanged) cell.put(stream);
+  if (isAhead) cell.put(stream);
+  claimer.finish();
   return arrayReply(claimed);
 }
 
@@ -209,9 +217,9 @@ function claimOptionsOf(words: Words, nowMs: number): ClaimOptions {
   return { deliveredMs, deliveries, isForced, onlyIds, lastId };
 }
 
-/** Assigns entries to one consumer. If the consumer does not exist, it is created when the first entry is assigned. */
+/** Assigns entries to one consumer, which is created if it does not exist. */
 class Claimer {
-  hasChanged = false;
+  #hasChanged = false;
   readonly #on: GroupOnKey;
   readonly #name: string;
   readonly #options: Pick<ClaimOptions, 'deliveredMs' | 'deliveries' | 'onlyIds'>;
@@ -228,17 +236,23 @@ class Claimer {
   }
 
   take(id: StreamId, before: number): void {
-    this.#number ??= seeConsumer(this.#on, this.#name).number;
+    this.#number ??= seeConsumer(this.#on, this.#name, 'active').number;
     const { deliveredMs, deliveries, onlyIds } = this.#options;
     const counted = deliveries ?? before + (onlyIds ? 0 : 1);
     this.#on.group.deliver(id, { consumer: this.#number, deliveredMs, deliveries: counted });
-    this.hasChanged = true;
+    this.#hasChanged = true;
+  }
+
+  /** Stores the changes. Even a consumer that has claimed nothing has been seen. */
+  finish(): void {
+    seePoll(this.#on, this.#name);
+    if (this.#hasChanged) this.#on.cell.put(this.#on.stream);
   }
 
   /** Removes a deleted entry from the pending list. */
   drop(id: StreamId): void {
     this.#on.group.acknowledge(id);
-    this.hasChanged = true;
+    this.#hasChanged = true;
   }
 }
 
@@ -278,7 +292,7 @@ function claimNext(cell: KeyCell, words: Words): Reply {
   const ids = idle.map(({ id }) => id);
   const claimed = claimedOf(stream, ids, options);
   for (const { id, deliveries } of idle.slice(0, claimed.length)) claimer.take(id, deliveries);
-  if (claimer.hasChanged) cell.put(stream);
+  claimer.finish();
   return arrayReply([
     idReply(ids[claimed.length] ?? next),
     arrayReply(claimed.map((entry) => (onlyIds ? idReply(entry.id) : entryReply(entry)))),

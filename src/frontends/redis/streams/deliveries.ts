@@ -30,10 +30,28 @@ export interface NewDeliveries {
 /** A delivered entry. `fields` is absent if the entry has been deleted from the stream. */
 export type Delivered = Pick<StreamEntry, 'id'> & Partial<StreamEntry>;
 
-/** Finds or creates a consumer, and records the time of its request. */
-export function seeConsumer({ cell, group }: GroupOnKey, name: BinaryText): Consumer {
+/**
+ * A request that gets no entries records its time only if the recorded time is this old. Otherwise every poll of an empty stream would be
+ * a Paxos round and an fsync.
+ */
+const seenResolutionMs = 1_000;
+
+/** Whether a request that gets no entries has to create the consumer, or to reset its idle time. */
+export function looksIdle({ cell, group }: GroupOnKey, name: BinaryText): boolean {
+  return cell.nowMs - (group.consumer(name)?.seenMs ?? -Infinity) >= seenResolutionMs;
+}
+
+/** Records a request that gets no entries. */
+export function seePoll(on: GroupOnKey, name: BinaryText): void {
+  if (!looksIdle(on, name)) return;
+  seeConsumer(on, name, 'idle');
+  on.cell.put(on.stream);
+}
+
+/** Finds or creates a consumer, and records the time of its request. It is `active` if entries become pending for it. */
+export function seeConsumer({ cell, group }: GroupOnKey, name: BinaryText, as: 'active' | 'idle'): Consumer {
   if (group.consumer(name) === undefined) cell.events.push('xgroup-createconsumer');
-  return group.see(name, cell.nowMs);
+  return group.see(name, cell.nowMs, as);
 }
 
 /** Whether the stream has entries that have not been delivered to the group. */
@@ -48,15 +66,12 @@ export function deliverNew(
   { count, bytesMax, isPending }: ReadRoom & { readonly isPending: boolean },
 ): NewDeliveries {
   const { cell, stream, group } = on;
-  const consumer = seeConsumer(on, name);
+  const consumer = seeConsumer(on, name, isPending ? 'active' : 'idle');
   const before = group.position;
   const { start, end } = stream.between(idAfter(before.lastId) ?? greatestId);
   const entries = stream.slice({ start, end: Math.min(end, start + count) }, { bytesMax });
   const counter = new ReadCounter(stream);
-  let { entriesRead } = before;
-  for (const { id } of entries) entriesRead = counter.after(id, entriesRead);
-  const lastId = entries.at(-1)?.id ?? before.lastId;
-  group.moveTo({ lastId, entriesRead });
+  group.moveTo(entries.reduce((position, { id }) => counter.after(position, id), before));
   if (isPending) {
     group.preparePending(entries.map(({ id }) => id));
     const delivery = { consumer: consumer.number, deliveredMs: cell.nowMs, deliveries: 1 };
@@ -91,7 +106,7 @@ export function deliverAgain(
   { count, bytesMax }: ReadRoom,
 ): Delivered[] {
   const { cell, stream, group } = on;
-  const { number } = seeConsumer(on, name);
+  const { number } = seeConsumer(on, name, 'idle');
   const { start, end } = group.pendingBetween(idAfter(after) ?? leastId, greatestId, number);
   const ids = group.pendingIds({ start, end: Math.min(end, start + count) });
   const entries = entriesOf(stream, ids, bytesMax);

@@ -82,7 +82,7 @@ function changeGroups(cell: KeyCell, words: Words): Reply {
   const consumer = group.consumer(textOf(words[4]));
   if (subcommand === 'createconsumer') {
     if (consumer !== undefined) return integerReply(0);
-    group.see(textOf(words[4]), cell.nowMs);
+    group.see(textOf(words[4]), cell.nowMs, 'idle');
     return done(integerReply(1));
   }
   if (consumer === undefined) return integerReply(0);
@@ -132,13 +132,12 @@ function tellOf(cell: KeyCell, words: Words): Reply {
   }
   const group = stream.group(textOf(words[3]));
   if (group === undefined) throw unknownGroup(words);
-  return arrayOf(group.consumers, ({ name, number, seenMs }) =>
+  return arrayOf(group.consumers, ({ name, number, seenMs, activeMs }) =>
     mapReply({
       name: elementReply(name),
       pending: integerReply(group.pendingCount(number)),
       idle: integerReply(Math.max(0, cell.nowMs - seenMs)),
-      // Redis 7.2 distinguishes `idle` from `inactive`. Here they are equal, because each consumer has only one timestamp.
-      inactive: integerReply(Math.max(0, cell.nowMs - seenMs)),
+      inactive: integerReply(activeMs === undefined ? -1 : Math.max(0, cell.nowMs - activeMs)),
     }),
   );
 }
@@ -196,11 +195,11 @@ function fullReply(stream: Stream, about: Readonly<Record<string, Reply>>, count
       ...readsOf(group, counter),
       'pel-count': integerReply(group.pendingCount()),
       pending: pending(),
-      consumers: arrayOf(group.consumers, ({ name, number, seenMs }) =>
+      consumers: arrayOf(group.consumers, ({ name, number, seenMs, activeMs = -1 }) =>
         mapReply({
           name: elementReply(name),
           'seen-time': integerReply(seenMs),
-          'active-time': integerReply(seenMs),
+          'active-time': integerReply(activeMs),
           'pel-count': integerReply(group.pendingCount(number)),
           pending: pending(number),
         }),

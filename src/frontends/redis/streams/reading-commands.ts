@@ -7,9 +7,17 @@ import type { Command } from '../command.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { arrayReply, CommandError, okReply, type Reply } from '../reply.ts';
-import { orEndWait, WaitIsOver, type Taken, type Want } from '../blocking/take-request.ts';
+import { orEndWait, type Taken, type Want } from '../blocking/take-request.ts';
 import { groupIn, noSuchGroup } from './claim-commands.ts';
-import { deliverAgain, deliverNew, hasNews, takeBack, type GroupOnKey } from './deliveries.ts';
+import {
+  deliverAgain,
+  deliverNew,
+  hasNews,
+  looksIdle,
+  seePoll,
+  takeBack,
+  type GroupOnKey,
+} from './deliveries.ts';
 import { entryReply } from './entry-replies.ts';
 import { idOfWord } from './id-words.ts';
 import { groupReadingOf, readingOf, streamKeys, type GroupReading } from './reading-words.ts';
@@ -80,12 +88,17 @@ function startOn(cell: KeyCell, word: Buffer | undefined): StreamId {
 function readForGroup(words: Words): Want {
   const asked = groupReadingOf(words);
   const { keys, ids, group } = asked;
+  const consumer = textOf(asked.consumer);
   const take: Want['take'] = (cell, at, look) => {
-    const on = look === 'first' ? orEndWait(() => groupOn(cell, group)) : groupAfterWait(cell, group);
+    const on = orEndWait(() => groupOn(cell, group));
     const after = afterOf(ids[at]);
-    if (after === greatestId && !hasNews(on.stream, on.group)) return undefined;
-    // A dry run only needs to know whether there are entries, so it skips the expensive delivery.
-    return cell.operation.isTrial === true ? { reply: okReply } : deliver(cell, { ...on, after }, asked);
+    const isEmpty = after === greatestId && !hasNews(on.stream, on.group);
+    if (isEmpty && (look === 'later' || !looksIdle(on, consumer))) return undefined;
+    // A dry run only needs to know whether an update is due, so it skips the expensive delivery.
+    if (cell.operation.isTrial === true) return { reply: okReply };
+    if (!isEmpty) return deliver(cell, { ...on, after }, asked);
+    seePoll(on, consumer);
+    return undefined;
   };
   const check: Want['check'] = (cell, at) => {
     groupOn(cell, group);
@@ -99,14 +112,6 @@ function readForGroup(words: Words): Want {
 function groupOn(cell: KeyCell, group: Buffer): GroupOnKey {
   const on = groupIn(cell, group);
   if (on === undefined) throw noSuchGroup(cell.name, group, ' in XREADGROUP with GROUP option');
-  return on;
-}
-
-function groupAfterWait(cell: KeyCell, group: Buffer): GroupOnKey {
-  if (cell.value?.kind !== 'stream') throw new WaitIsOver('UNBLOCKED the stream key no longer exists');
-  const on = groupIn(cell, group);
-  if (on === undefined)
-    throw new WaitIsOver('NOGROUP the consumer group this client was blocked on no longer exists');
   return on;
 }
 

@@ -94,9 +94,9 @@ test('blocked consumers get an error if their group or stream is deleted, and XR
   const harness = await start(context);
   const writer = await harness.connect();
   const table = [
-    ['DEL jobs', /^-UNBLOCKED the stream key no longer exists$/],
-    ['SET jobs 1', /^-UNBLOCKED the stream key no longer exists$/],
-    ['XGROUP DESTROY jobs g', /^-NOGROUP the consumer group this client was blocked on no longer exists$/],
+    ['DEL jobs', /^-NOGROUP No such key 'jobs' or consumer group 'g' in XREADGROUP/],
+    ['SET jobs 1', /^-WRONGTYPE /],
+    ['XGROUP DESTROY jobs g', /^-NOGROUP No such key 'jobs' or consumer group 'g' in XREADGROUP/],
   ] as const;
   for (const [request, error] of table) {
     await ask(writer, 'DEL jobs');

@@ -32,6 +32,8 @@ export interface Consumer {
   readonly number: number;
   /** The time of the consumer's last request (wall-clock ms). */
   readonly seenMs: number;
+  /** The time at which it last got new or claimed entries; undefined if it never has. */
+  readonly activeMs: number | undefined;
 }
 
 export interface Delivery {
@@ -131,16 +133,17 @@ export class ConsumerGroup {
     return this.#members.get(`n${keyOfNumber(this.#state.number)}${keyOfNumber(number)}`) ?? '';
   }
 
-  /** Updates a consumer's last-seen time, and creates the consumer if it is new. */
-  see(name: BinaryText, nowMs: number): Consumer {
+  /** Updates a consumer's last-seen time, and its last-active time unless it is `idle`. Creates the consumer if it is new. */
+  see(name: BinaryText, nowMs: number, as: 'active' | 'idle' = 'active'): Consumer {
     const known = this.consumer(name);
     const number = known?.number ?? this.#state.consumersAdded + 1;
     if (known === undefined) {
       this.#keep({ ...this.#state, consumersAdded: number });
       this.#members.set(`n${keyOfNumber(this.#state.number)}${keyOfNumber(number)}`, name);
     }
-    this.#members.set(this.#keyOf(name), numberText(number) + numberText(nowMs));
-    return { name, number, seenMs: nowMs };
+    const consumer = { name, number, seenMs: nowMs, activeMs: as === 'active' ? nowMs : known?.activeMs };
+    this.#members.set(this.#keyOf(name), consumerText(consumer));
+    return consumer;
   }
 
   /** Removes a consumer with its pending entries. */
@@ -229,9 +232,19 @@ function keyOfNumber(number: number): BinaryText {
   return String.fromCharCode(number >>> 24, (number >>> 16) & 0xff, (number >>> 8) & 0xff, number & 0xff);
 }
 
+/**
+ * A consumer's number, its last-seen time and, if that differs, its last-active time plus one, or 0 for none. Earlier releases ignore the
+ * third number.
+ */
+function consumerText({ number, seenMs, activeMs = -1 }: Consumer): BinaryText {
+  return [number, seenMs, ...(activeMs === seenMs ? [] : [activeMs + 1])].map(numberText).join('');
+}
+
 function consumerIn(name: BinaryText, value: BinaryText): Consumer {
   const reader = new TextReader(Buffer.from(value, 'latin1'));
-  return { name, number: reader.number(), seenMs: reader.number() };
+  const [number, seenMs] = [reader.number(), reader.number()];
+  const activeMs = reader.isAtEnd ? seenMs : reader.number() - 1;
+  return { name, number, seenMs, activeMs: activeMs < 0 ? undefined : activeMs };
 }
 
 function deliveryIn(value: BinaryText): Delivery {

@@ -4,7 +4,7 @@
  * - The group's last delivered id is at either end of the stream.
  */
 
-import type { ConsumerGroup } from './consumer-group.ts';
+import type { ConsumerGroup, GroupPosition } from './consumer-group.ts';
 import { leastId, type StreamId } from './stream-id.ts';
 import type { Stream, StreamMarks } from './stream.ts';
 
@@ -20,16 +20,19 @@ export class ReadCounter {
     this.#size = stream.size;
   }
 
-  /** The value of `entries-read` after the group reads entry `id`. `read` is its value before that read. */
-  after(id: StreamId, read: number | undefined): number | undefined {
-    if (read !== undefined && !this.#hasGapsFrom(id)) return read + 1;
-    return this.#marks.entriesAdded === 0 ? read : this.upTo(id);
+  /** The position of a group after it has read its next entry, `id`. */
+  after({ lastId, entriesRead }: GroupPosition, id: StreamId): GroupPosition {
+    // Entries that were trimmed before the group read them count as read.
+    const isNext = entriesRead !== undefined && lastId >= this.#firstId && !this.#hasGapsFrom(lastId);
+    if (isNext) return { lastId: id, entriesRead: entriesRead + 1 };
+    return { lastId: id, entriesRead: this.#marks.entriesAdded === 0 ? entriesRead : this.upTo(id) };
   }
 
   /** The number of entries that a group has not read yet; undefined if that is unknown. */
   lagOf({ position: { lastId, entriesRead } }: ConsumerGroup): number | undefined {
-    const { entriesAdded } = this.#marks;
-    if (entriesAdded === 0) return 0;
+    const { entriesAdded, maxDeletedId } = this.#marks;
+    if (entriesAdded === 0 || this.#size === 0) return 0;
+    if (lastId < this.#firstId && maxDeletedId < this.#firstId) return this.#size;
     const read = entriesRead !== undefined && !this.#hasGapsFrom(lastId) ? entriesRead : this.upTo(lastId);
     return read === undefined ? undefined : entriesAdded - read;
   }
@@ -38,16 +41,18 @@ export class ReadCounter {
   upTo(id: StreamId): number | undefined {
     const { entriesAdded, lastId, maxDeletedId } = this.#marks;
     if (entriesAdded === 0) return 0;
-    if (id === lastId || (this.#size === 0 && id < lastId)) return entriesAdded;
+    if (this.#size === 0 && id <= lastId) return entriesAdded;
+    if (id !== leastId && id < maxDeletedId) return undefined;
+    if (id === lastId) return entriesAdded;
     if (id > lastId || (maxDeletedId !== leastId && maxDeletedId >= this.#firstId)) return undefined;
     if (id > this.#firstId) return undefined;
     return entriesAdded - this.#size + (id === this.#firstId ? 1 : 0);
   }
 
-  /** Whether `XDEL` has deleted an entry at or after `id`, within the range of the current entries. */
+  /** Whether `XDEL` has deleted an entry at or after `id`. */
   #hasGapsFrom(id: StreamId): boolean {
     const { maxDeletedId } = this.#marks;
-    if (this.#size === 0 || maxDeletedId === leastId || this.#firstId > maxDeletedId) return false;
+    if (this.#size === 0 || maxDeletedId === leastId) return false;
     return id <= maxDeletedId;
   }
 }
