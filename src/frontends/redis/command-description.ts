@@ -1,5 +1,5 @@
 /**
- * Describes commands for `COMMAND` and `ACL CAT`, as Redis 7.0 does. Cluster-mode clients use the description to route a command and to
+ * Describes commands for `COMMAND` and `ACL CAT`, as Redis does. Cluster-mode clients use the description to route a command and to
  * merge the replies of several nodes.
  *
  * Everything is derived from the command's definition (`define-command.ts`). A definition may end with annotations (`remarks`): extra
@@ -8,7 +8,8 @@
  */
 
 import { argumentsOf } from './call-arguments.ts';
-import type { Command, CommandGroup, CommandKeys } from './command.ts';
+import type { Command, CommandGroup } from './command.ts';
+import { keySpecifications } from './key-specs.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from './reply.ts';
 
 /** Flags that `COMMAND` reports in addition to `command.flags`, in output order. */
@@ -67,7 +68,10 @@ function flagsOf(command: Command): readonly string[] {
       'pubsub',
     command.permissions.get('') === 'none' && 'no_auth',
   ];
-  return [...new Set([...command.flags, ...reportedFlags.filter((flag) => found.includes(flag))])];
+  // `GEORADIUS` runs as a read unless it has a `STORE` option, but clients must expect a write.
+  const mayStore = /\bSTORE key/.test(command.syntax);
+  const flags = command.flags.map((flag) => (mayStore && flag === 'readonly' ? 'write' : flag));
+  return [...new Set([...flags, ...reportedFlags.filter((flag) => found.includes(flag))])];
 }
 
 /** A command's entry in the reply to `COMMAND`. */
@@ -87,29 +91,9 @@ export function infoOf(command: Command): Reply {
     ...(isSharded ? [1, command.isSubscribing === true ? -1 : 1, 1] : [first, last, step]).map(integerReply),
     setOf(categoriesOf(command).map((category) => `@${category}`)),
     arrayReply(command.remarks.filter((word) => tip.test(word)).map(textReply)),
-    arrayReply(keys === undefined || keys.among !== undefined ? [] : [keySpecification(command, keys)]),
+    keySpecifications(command),
     arrayReply([]),
   ]);
-}
-
-/** The positions of a command's keys, in the format that clients read since Redis 7. */
-function keySpecification({ flags }: Command, { first, last, step, countedAt }: CommandKeys): Reply {
-  const searched = (type: string, spec: Readonly<Record<string, number>>): Reply =>
-    mapReply({
-      type: textReply(type),
-      spec: mapReply(
-        Object.fromEntries(Object.entries(spec).map(([name, value]) => [name, integerReply(value)])),
-      ),
-    });
-  return mapReply({
-    flags: setOf(flags.includes('readonly') ? ['RO', 'access'] : ['RW', 'update']),
-    begin_search: searched('index', { index: countedAt ?? first }),
-    find_keys:
-      countedAt === undefined
-        ? // A non-negative `lastkey` is relative to the first key.
-          searched('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })
-        : searched('keynum', { keynumidx: 0, firstkey: first - countedAt, keystep: step }),
-  });
 }
 
 function setOf(words: readonly string[]): Reply {

@@ -54,14 +54,15 @@ import { stringAlgebraCommands } from './multi-key/string-algebra-commands.ts';
 import { transactionCommands } from './transactions/transaction-commands.ts';
 import { takingCommands } from './blocking/taking-commands.ts';
 import type { Session } from './session.ts';
-import { bySubcommand } from './subcommands.ts';
+import { keysWithFlags } from './key-specs.ts';
+import { bySubcommand, subcommandsIn } from './subcommands.ts';
 
 const describingCall =
   'command [COUNT | LIST [FILTERBY <MODULE module | ACLCAT category | PATTERN pattern>] | INFO [name ...] | DOCS [name ...] | ' +
-  'GETKEYS command [argument ...]]';
+  'GETKEYS command [argument ...] | GETKEYSANDFLAGS command [argument ...]]';
 const describeSome = bySubcommand<Session, Reply>(describingCall, {
   count: () => integerReply(commands.length),
-  list: (_session, words) => arrayReply(listed(words).map((command) => textReply(command.name))),
+  list: (_session, words) => arrayReply(listed(words).map(textReply)),
   info: (_session, words) =>
     arrayReply(named(words).map((command) => (command ? infoOf(command) : nullReply))),
   docs: (_session, words) =>
@@ -70,7 +71,9 @@ const describeSome = bySubcommand<Session, Reply>(describingCall, {
         named(words).flatMap((command) => (command ? [[command.name, docsOf(command)]] : [])),
       ),
     ),
-  getkeys: (_session, words) => arrayReply(keysIn(words.slice(2)).map((value) => ({ kind: 'bulk', value }))),
+  getkeys: (_session, words) =>
+    arrayReply(keysOf(describedBy(words), words.slice(2)).map((value) => ({ kind: 'bulk', value }))),
+  getkeysandflags: (_session, words) => keysWithFlags(describedBy(words), words.slice(2)),
 });
 const describing: Command = defineCommand(
   describingCall,
@@ -181,33 +184,39 @@ function named(words: readonly Buffer[]): readonly (Command | undefined)[] {
   return words.length === 2 ? commands : words.slice(2).map((name) => byName.get(optionOf(name)));
 }
 
-/** The commands that `COMMAND LIST` returns. */
-function listed(words: readonly Buffer[]): readonly Command[] {
-  if (words.length === 2) return commands;
+/** The names that `COMMAND LIST` returns. A subcommand is listed as `client|kill`. */
+function listed(words: readonly Buffer[]): readonly string[] {
+  const namesOf = ({ name, syntax, checkSubcommand }: Command): readonly string[] => [
+    name,
+    ...(checkSubcommand === undefined
+      ? []
+      : subcommandsIn(`${name} ${syntax}`).map((each) => `${name}|${each}`)),
+  ];
+  if (words.length === 2) return commands.flatMap(namesOf);
   const [filter, value] = [optionOf(words[3]), words[4]];
   if (words.length !== 5 || value === undefined || optionOf(words[2]) !== 'filterby') throw syntaxError();
   switch (filter) {
     case 'module':
       return [];
     case 'aclcat':
-      return commands.filter((command) => categoriesOf(command).includes(optionOf(value)));
+      return commands.filter((command) => categoriesOf(command).includes(optionOf(value))).flatMap(namesOf);
     case 'pattern':
-      return commands.filter((command) =>
-        matchesGlob(Buffer.from(optionOf(value)), Buffer.from(command.name)),
-      );
+      return commands
+        .flatMap(namesOf)
+        .filter((name) => matchesGlob(Buffer.from(optionOf(value)), Buffer.from(name)));
     default:
       throw syntaxError();
   }
 }
 
-/** Extracts the keys from a full command, for `COMMAND GETKEYS`. */
-function keysIn(call: readonly Buffer[]): readonly Buffer[] {
-  if (call.length < 2) throw wrongArguments('command|getkeys');
+/** Looks up the full command that follows `COMMAND GETKEYS` or `COMMAND GETKEYSANDFLAGS`. */
+function describedBy(words: readonly Buffer[]): Command {
+  const call = words.slice(2);
   const command = byName.get(optionOf(call[0]));
   if (command === undefined) throw new CommandError('ERR Invalid command specified');
   if (command.keys === undefined) throw new CommandError('ERR The command has no key arguments');
   if (!takesWords(command, call.length)) {
     throw new CommandError('ERR Invalid number of arguments specified for command');
   }
-  return keysOf(command.otherFor?.(call) ?? command, call);
+  return command.otherFor?.(call) ?? command;
 }

@@ -73,6 +73,11 @@ export function defineSubcommandsOnKey(
   return defineCommand(call, traits, summary, { keys, onKey, checkSubcommand: onKey.check });
 }
 
+/** The lower-case names of the subcommands in a syntax string, and `help`. */
+export function subcommandsIn(call: string): readonly string[] {
+  return [...countsOf(call).keys()];
+}
+
 /**
  * The minimum and maximum number of arguments of each subcommand, counting the command and subcommand names. If a subcommand has optional
  * arguments, its maximum is `Infinity`, unless only its last argument is optional.

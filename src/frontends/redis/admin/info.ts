@@ -7,6 +7,7 @@
 
 import { createHash } from 'node:crypto';
 import os from 'node:os';
+import { Waiter } from '../blocking/blocked-clients.ts';
 import { countDatabases } from '../keys/scan-commands.ts';
 import type { Session } from '../session.ts';
 import { memoryStatusOf, type MemoryStatus } from './memory-settings.ts';
@@ -108,6 +109,8 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
       ['blocked_clients', [...server.sessions].filter((one) => one.waiter !== undefined).length],
       ['tracking_clients', server.tracking.size],
       ['pubsub_clients', [...server.sessions].filter((one) => one.subscriptions.total > 0).length],
+      ['watching_clients', [...server.sessions].filter((one) => one.watched !== undefined).length],
+      ['total_blocking_keys', blockingKeysOf(server.sessions)],
       ['clients_request_bytes', figures.requestBytes],
       ['clients_reply_bytes', figures.replyBytes],
     ],
@@ -164,6 +167,13 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
     Commandstats: figures.commands.commands,
     Errorstats: figures.commands.errors,
   };
+}
+
+/** The number of distinct keys on which this node's clients are blocked. */
+function blockingKeysOf(sessions: ReadonlySet<Session>): number {
+  return new Set(
+    [...sessions].flatMap(({ waiter }) => (waiter instanceof Waiter ? [...waiter.queues.keys()] : [])),
+  ).size;
 }
 
 /** The time at which this node last saved its index to disk, in Unix seconds. */

@@ -26,7 +26,7 @@ import { bySubcommand } from '../subcommands.ts';
 
 const none = Buffer.alloc(0);
 const syntax =
-  'SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id';
+  'SLOTS | SHARDS | NODES | INFO | MYID | MYSHARDID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id';
 
 /**
  * `CLUSTER` is refused for these clients, because a successful reply would switch them to cluster mode. In cluster mode,
@@ -77,6 +77,8 @@ const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syn
   nodes: async (session) => textReply((await toldView(session)).nodes.map(nodeLine).join('')),
   info: (session) => textReply(clusterInfo(session)),
   myid: ({ node }) => textReply(clusterIdOf(node.id)),
+  // Each node is a shard of its own.
+  myshardid: ({ node }) => textReply(clusterIdOf(`shard of ${node.id}`)),
   keyslot: (_session, [, , key = none]) => integerReply(slotOf(key)),
   countkeysinslot: countKeysInSlot,
   getkeysinslot: listKeysInSlot,

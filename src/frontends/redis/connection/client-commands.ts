@@ -285,6 +285,7 @@ function describe(session: Session): string {
     ['psub', subscriptions.count('patterns')],
     ['ssub', subscriptions.count('shards')],
     ['multi', session.transaction?.calls.length ?? -1],
+    ['watch', session.watched instanceof CommandError ? 0 : (session.watched?.length ?? 0)],
     ...zeros('qbuf', 'qbuf-free', 'argv-mem', 'multi-mem', 'rbs', 'rbp', 'obl', 'oll', 'omem', 'tot-mem'),
     ['events', 'r'],
     ['cmd', session.lastCommand === '' ? 'NULL' : session.lastCommand],

@@ -201,7 +201,7 @@ CLUSTER MEET 127.0.0.1 9004
     -ERR unknown subcommand 'MEET'. Try CLUSTER HELP.
 CLUSTER HELP
     *1
-    +CLUSTER SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id
+    +CLUSTER SLOTS | SHARDS | NODES | INFO | MYID | MYSHARDID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id
 
 # Two clients would enter cluster mode automatically, and lose features there.
 

@@ -450,5 +450,47 @@ COMMAND INFO xread
     +@stream
     +@slow
     *0
-    *0
+    *1
+    %3
+    $5
+    flags
+    ~2
+    +RO
+    +access
+    $12
+    begin_search
+    %2
+    $4
+    type
+    $7
+    keyword
+    $4
+    spec
+    %2
+    $7
+    keyword
+    $7
+    STREAMS
+    $9
+    startfrom
+    :1
+    $9
+    find_keys
+    %2
+    $4
+    type
+    $5
+    range
+    $4
+    spec
+    %3
+    $7
+    lastkey
+    :-1
+    $7
+    keystep
+    :1
+    $5
+    limit
+    :2
     *0

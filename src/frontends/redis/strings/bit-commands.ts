@@ -81,8 +81,10 @@ function findBit(cell: KeyCell, words: Words): Reply {
   const bytes = cell.as('string')?.bytes;
   if (bytes === undefined) return integerReply(bit === 0 ? 0 : -1);
   const width = unit === 'bit' ? 1 : 8;
-  const range = { start: start ?? 0, end: end ?? -1 };
-  const [from, to] = rangeOf(range, (bytes.length * 8) / width).map((position) => position * width);
+  const length = (bytes.length * 8) / width;
+  // Unlike `BITCOUNT`, `BITPOS` clamps both positions before it checks their order.
+  const range = { start: Math.max(start ?? 0, -length), end: Math.max(end ?? -1, -length) };
+  const [from, to] = rangeOf(range, length).map((position) => position * width);
   const found = firstBit(bytes, bit, { from: from ?? 0, to: to ?? 0 });
   // If no end is given, the value is treated as padded with zeros on the right.
   const isOpen = bit === 0 && end === undefined && (from ?? 0) < (to ?? 0);
