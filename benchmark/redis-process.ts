@@ -21,8 +21,8 @@ export function redisVersion(): string | undefined {
 }
 
 /** Starts a single server with no replicas and no persistence. */
-export async function startRedis(): Promise<RunningServer> {
-  return await startServers(1, ['--save', '', '--appendonly', 'no']);
+export async function startRedis(program = redisProgram()): Promise<RunningServer> {
+  return await startServers(1, ['--save', '', '--appendonly', 'no'], program);
 }
 
 /** Starts a primary and two replicas, all of which fsync every write. With `WAIT 1`, this is the closest Redis gets to a quorum of two. */
@@ -31,12 +31,16 @@ export async function startDurableRedis(): Promise<RunningServer> {
 }
 
 /** The first server is the primary, and receives all requests. */
-async function startServers(count: number, settings: readonly string[]): Promise<RunningServer> {
+async function startServers(
+  count: number,
+  settings: readonly string[],
+  program = redisProgram(),
+): Promise<RunningServer> {
   const ports = await freePorts(count);
   const [primary = 0] = ports;
   return await startServer({
     urls: [new URL(`http://${host}:${primary}`)],
-    program: redisProgram(),
+    program,
     argv0: 'redis-server',
     processes: ports.map((port, index) => {
       const words = ['--port', String(port), '--bind', host, ...settings];

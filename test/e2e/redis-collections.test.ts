@@ -1,12 +1,9 @@
 /**
- * Random commands on small collections get the same replies from this store's commands and from a real Redis server.
- * Debian's redis-tools have one; where it is missing the test says so and is skipped.
+ * Random commands on small collections get the same replies from this store's commands and from Redis 7.4.
  */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { missing } from '../support/skips.ts';
-import { redisVersion, startRedis } from '../../benchmark/redis-process.ts';
 import { hashCommands } from '../../src/frontends/redis/collections/hash-commands.ts';
 import { listCommands } from '../../src/frontends/redis/collections/list-commands.ts';
 import { setCommands } from '../../src/frontends/redis/collections/set-commands.ts';
@@ -14,7 +11,8 @@ import { sortedSetCommands } from '../../src/frontends/redis/collections/sorted-
 import { optionOf } from '../../src/frontends/redis/command-words.ts';
 import { seededRandom } from '../../src/frontends/redis/seeded-random.ts';
 import { CommandKeys, valueOfReply } from '../support/redis/command-keys.ts';
-import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
+import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
+import { multibulk } from '../support/redis/test-harness.ts';
 
 /**
  * Capital letters stand for arguments: key, field or member, value, integer (I also long ones), number, count of elements, and
@@ -157,43 +155,48 @@ const words: Readonly<Record<string, string>> = {
 
 /** At most the number of elements can be compared. */
 const isChoice = /^(?:hrandfield|srandmember|zrandmember|spop)$/;
+/**
+ * Redis 7.4 refuses negative cursors and this count for `LREM`, but earlier releases accept them, so they stay accepted. For `LSET`, Redis
+ * truncates the index to 32 bits.
+ */
+const leftOut = /^[hsz]scan \S+ -|^lrem \S+ -9223372036854775808|^lset \S+ -?\d{19}/;
 const isUnordered = /^(?:smembers|sscan)$/;
 
-test('random commands on collections get the replies of Redis', async (context) => {
-  if (redisVersion() === undefined) return context.skip(missing('redis-server'));
-  const redis = await startRedis();
-  context.after(() => redis.stop());
-  const client = new RawRedisClient(Number(redis.urls[0]?.port));
-  context.after(() => client.close());
-  const keys = new CommandKeys([...hashCommands, ...setCommands, ...sortedSetCommands, ...listCommands]);
-  const random = seededRandom(7);
-  const one = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
-  const forms = requests.trim().split('\n');
-  const choices = new Map(Object.entries(words).map(([letter, list]) => [letter, list.split(' ')]));
-  const history: string[] = [];
-  for (let batch = 0; batch < 300; batch++) {
-    keys.protocol = batch % 2 === 0 ? 2 : 3;
-    const sent = Array.from({ length: 100 }, () => {
-      const form = one(forms).split(' ');
-      const line = form.map((word) => one(choices.get(word) ?? [word]));
-      // Mostly a key of the right type, which has the first letter of its commands.
-      if (form[1] === 'K' && form[0] !== 'del' && random() < 0.9)
-        line[1] = form[0]?.replace(/^r/, 'l')[0] ?? '';
-      return line;
-    });
-    client.send(
-      Buffer.concat([multibulk('hello', String(keys.protocol)), ...sent.map((line) => multibulk(...line))]),
-    );
-    const [, ...replies] = await client.replies(1 + sent.length);
-    for (const [index, line] of sent.entries()) {
-      history.push(line.join(' '));
-      const ours = keys.run(line.map((word) => Buffer.from(word)));
-      const theirs = replies[index] ?? '';
-      const name = optionOf(Buffer.from(line[0] ?? ''));
-      assert.deepEqual(comparable(name, ours), comparable(name, theirs), history.slice(-30).join('\n'));
+test(
+  'random commands on collections get the replies of Redis',
+  { skip: withoutReferenceRedis() },
+  async (context) => {
+    const client = await connectToReferenceRedis(context);
+    const keys = new CommandKeys([...hashCommands, ...setCommands, ...sortedSetCommands, ...listCommands]);
+    const random = seededRandom(7);
+    const one = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
+    const forms = requests.trim().split('\n');
+    const choices = new Map(Object.entries(words).map(([letter, list]) => [letter, list.split(' ')]));
+    const history: string[] = [];
+    for (let batch = 0; batch < 300; batch++) {
+      keys.protocol = batch % 2 === 0 ? 2 : 3;
+      const sent = Array.from({ length: 100 }, () => {
+        const form = one(forms).split(' ');
+        const line = form.map((word) => one(choices.get(word) ?? [word]));
+        // Mostly a key of the right type, which has the first letter of its commands.
+        if (form[1] === 'K' && form[0] !== 'del' && random() < 0.9)
+          line[1] = form[0]?.replace(/^r/, 'l')[0] ?? '';
+        return line;
+      }).filter((line) => !leftOut.test(line.join(' ')));
+      client.send(
+        Buffer.concat([multibulk('hello', String(keys.protocol)), ...sent.map((line) => multibulk(...line))]),
+      );
+      const [, ...replies] = await client.replies(1 + sent.length);
+      for (const [index, line] of sent.entries()) {
+        history.push(line.join(' '));
+        const ours = keys.run(line.map((word) => Buffer.from(word)));
+        const theirs = replies[index] ?? '';
+        const name = optionOf(Buffer.from(line[0] ?? ''));
+        assert.deepEqual(comparable(name, ours), comparable(name, theirs), history.slice(-30).join('\n'));
+      }
     }
-  }
-});
+  },
+);
 
 /** The part of a reply that must be equal. */
 function comparable(name: string, raw: string): unknown {

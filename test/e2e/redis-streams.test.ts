@@ -1,44 +1,47 @@
 /**
  * Random commands on a stream get the same replies from this store's commands, on a small stream and on a large one, and
- * from a real Redis server.
+ * from Redis 7.4.
  */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { missing } from '../support/skips.ts';
-import { redisVersion, startRedis } from '../../benchmark/redis-process.ts';
 import { dumpCommands } from '../../src/frontends/redis/keys/dump-commands.ts';
 import { seededRandom } from '../../src/frontends/redis/seeded-random.ts';
 import { CommandKeys } from '../support/redis/command-keys.ts';
 import { commandsOnStreams, comparable, randomStreamCalls } from '../support/redis/stream-calls.ts';
-import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
+import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
+import { multibulk, type RawRedisClient } from '../support/redis/test-harness.ts';
 
-test('random commands on a stream get the replies of Redis', async (context) => {
-  if (redisVersion() === undefined) return context.skip(missing('redis-server'));
-  const redis = await startRedis();
-  context.after(() => redis.stop());
-  const client = new RawRedisClient(Number(redis.urls[0]?.port));
-  context.after(() => client.close());
-  const commands = [...commandsOnStreams, ...dumpCommands];
-  const random = seededRandom(7);
-  for (let batch = 0; batch < 50; batch++) {
-    const stores = [new CommandKeys(commands, Number.MAX_VALUE), new CommandKeys(commands, 0)];
-    const protocol = batch % 2 === 0 ? 2 : 3;
-    const lines = [['hello', String(protocol)], ['del', 'k'], ...randomStreamCalls(random, 60)];
-    client.send(Buffer.concat(lines.map((line) => multibulk(...line))));
-    const theirs = (await client.replies(lines.length)).slice(2);
-    for (const keys of stores) {
-      keys.protocol = protocol;
-      keys.nowMs = Date.now();
-      for (const [index, line] of lines.slice(2).entries()) {
-        const ours = keys.run(line.map((word) => Buffer.from(word)));
-        const told = lines.slice(2, index + 3).map((words) => words.join(' '));
-        assert.equal(comparable(ours), comparable(theirs[index] ?? ''), told.join('\n'));
+/** Earlier releases accept such an `XSETID`, as Redis 7.0 does, so it stays accepted. */
+const refusedOnlyByRedis = 'smaller than current max_deleted_entry_id';
+
+test(
+  'random commands on a stream get the replies of Redis',
+  { skip: withoutReferenceRedis() },
+  async (context) => {
+    const client = await connectToReferenceRedis(context);
+    const commands = [...commandsOnStreams, ...dumpCommands];
+    const random = seededRandom(7);
+    for (let batch = 0; batch < 50; batch++) {
+      const stores = [new CommandKeys(commands, Number.MAX_VALUE), new CommandKeys(commands, 0)];
+      const protocol = batch % 2 === 0 ? 2 : 3;
+      const lines = [['hello', String(protocol)], ['del', 'k'], ...randomStreamCalls(random, 60)];
+      client.send(Buffer.concat(lines.map((line) => multibulk(...line))));
+      const theirs = (await client.replies(lines.length)).slice(2);
+      for (const keys of stores) {
+        keys.protocol = protocol;
+        keys.nowMs = Date.now();
+        for (const [index, line] of lines.slice(2).entries()) {
+          if (theirs[index]?.includes(refusedOnlyByRedis) === true) continue;
+          const ours = keys.run(line.map((word) => Buffer.from(word)));
+          const told = lines.slice(2, index + 3).map((words) => words.join(' '));
+          assert.equal(comparable(ours), comparable(theirs[index] ?? ''), told.join('\n'));
+        }
+        await bringThereAndBack(client, keys);
       }
-      await bringThereAndBack(client, keys);
     }
-  }
-});
+  },
+);
 
 /** Each server restores the other's dump, and must then show the same stream. */
 async function bringThereAndBack(client: RawRedisClient, keys: CommandKeys): Promise<void> {

@@ -1,29 +1,27 @@
 /**
- * A differential test against `redis-server`: random commands, some of them invalid, are sent alone, in transactions and in
+ * A differential test against Redis 7.4: random commands, some of them invalid, are sent alone, in transactions and in
  * scripts. Both servers must give the same replies, with errors compared by their first word, and hold the same data
- * afterwards. Commands and options that the installed server lacks are left out.
+ * afterwards. Commands and options of later versions are left out.
  *
  *   REDIS_SEED=7 REDIS_ROUNDS=20000 npx node --test test/e2e/redis-transactions.test.ts
  */
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { redisVersion, startRedis } from '../../benchmark/redis-process.ts';
 import { commands } from '../../src/frontends/redis/command-table.ts';
 import type { Command } from '../../src/frontends/redis/command.ts';
 import { seededRandom } from '../../src/frontends/redis/seeded-random.ts';
 import { treesFromBytes } from '../../src/replica/pages/tree-pages.ts';
 import { valueOfReply } from '../support/redis/command-keys.ts';
 import { oneOf, randomCall, type Vocabulary } from '../support/redis/random-calls.ts';
-import { multibulk, RawRedisClient, startRedisHarness } from '../support/redis/test-harness.ts';
-import { missing } from '../support/skips.ts';
+import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
+import { multibulk, startRedisHarness } from '../support/redis/test-harness.ts';
 
 type Call = readonly string[];
 
 const seed = Number(process.env['REDIS_SEED'] ?? 1);
 const rounds = Number(process.env['REDIS_ROUNDS'] ?? 600);
-const version = redisVersion();
-const skip = version === undefined && missing('redis-server');
+const skip = withoutReferenceRedis();
 
 /** Their replies depend on the time, on chance, or on how a value is stored. */
 const leftOut =
@@ -41,7 +39,6 @@ const unsettled = [
 const unordered = /^(?:smembers|sinter|sunion|sdiff|hgetall|hkeys|hvals)$/;
 /** Options that are younger than their commands. */
 const optionsSince: Readonly<Record<string, string>> = {
-  WITHSCORE: '7.2',
   ...Object.fromEntries(['KEEPREF', 'DELREF', 'ACKED'].map((option) => [option, '8.2'])),
   ...Object.fromEntries(['IFEQ', 'IFNE'].map((option) => [option, '8.4'])),
 };
@@ -104,17 +101,14 @@ const contentScript = `
   return all`;
 
 function isKnown(since: string | undefined): boolean {
-  return since === undefined || since.localeCompare(version ?? '', 'en', { numeric: true }) <= 0;
+  return since === undefined || since.localeCompare('7.4.0', 'en', { numeric: true }) <= 0;
 }
 
 /** A function that sends calls to both servers, and returns the replies of this store and of Redis. */
 async function startBoth(
   context: TestContext,
 ): Promise<(calls: readonly Call[]) => Promise<readonly unknown[][]>> {
-  const redis = await startRedis();
-  context.after(() => redis.stop());
-  const theirs = new RawRedisClient(Number(redis.urls[0]?.port));
-  context.after(() => theirs.close());
+  const theirs = await connectToReferenceRedis(context);
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   harness.node.wallMs = Date.now();
   harness.node.treesFromBytes = treesFromBytes;
@@ -152,10 +146,7 @@ test(
     const send = await startBoth(context);
     const random = seededRandom(seed);
     const tried = commands.filter(
-      ({ onKey, name, since }) =>
-        onKey !== undefined &&
-        !leftOut.test(name) &&
-        isKnown(name.endsWith('rank') ? optionsSince['WITHSCORE'] : since),
+      ({ onKey, name, since }) => onKey !== undefined && !leftOut.test(name) && isKnown(since),
     );
     const groups = Object.keys(keysOfGroups);
     const history: string[] = [];
@@ -197,7 +188,7 @@ test(
       history.push(`${way}: ${calls.map((call) => call.join(' ')).join(' | ')}`);
       const replies = await send([
         ...sent,
-        ['eval', contentScript, String(keys.length), ...keys, isKnown('7.4') ? 'fields expire' : ''],
+        ['eval', contentScript, String(keys.length), ...keys, 'fields expire'],
       ]);
       const [ours = [], theirs] = replies.map((all) => {
         const [results, content] = [way === 'multi' ? all.at(-2) : all.slice(0, -1), all.at(-1)];
@@ -240,10 +231,7 @@ test(
     const compared = commands.filter((command) => hasSubcommands(command) && command.name !== 'sentinel');
     for (const { name, syntax } of compared) {
       const subcommands = syntax.replaceAll(/(?<=.)\[.*?\]+|<.*?>/g, '').match(/(?<=^\[?|\| )[A-Z-]+/g) ?? [];
-      // Redis 7.2 has added or changed these.
-      for (const subcommand of [...subcommands, 'HELP', 'UNKNOWN'].filter(
-        (one) => isKnown('7.2') || !/^(?:SETINFO|NO-TOUCH|GETKEYS)$/.test(one),
-      )) {
+      for (const subcommand of [...subcommands, 'HELP', 'UNKNOWN']) {
         for (let count = 0; count < 7; count++) {
           const call = [name, subcommand, ...Array.from({ length: count }, () => 'x')];
           const [ours, theirs] = (await send([['multi'], call, ['discard']])).map((replies) =>
@@ -254,5 +242,75 @@ test(
       }
     }
     assert.deepEqual(differences, []);
+  },
+);
+
+test(
+  'COMMAND describes keys as Redis does, and BITPOS clamps its range as Redis does',
+  { skip },
+  async (context) => {
+    const send = await startBoth(context);
+    const known = commands.filter((command) => isKnown(command.since) && command.name !== 'sentinel');
+    const [ours = [], theirs = []] = await send(known.map(({ name }) => ['command', 'info', name]));
+    /** Whether the command is flagged as read-only, and its key specifications without Redis' notes. */
+    const keysPart = (reply: unknown): unknown => {
+      const [[name, , flags, , , , , , specifications]] = reply as [
+        [string, number, string[], ...string[][][]],
+      ];
+      return [
+        name,
+        flags.includes('readonly'),
+        specifications?.map((fields) => fields.slice(fields.indexOf('flags'))),
+      ];
+    };
+    // Redis describes the keys of a command with subcommands in the entries of those.
+    const isCompared = (_: unknown, index: number): boolean => known[index]?.checkSubcommand === undefined;
+    assert.deepEqual(ours.filter(isCompared).map(keysPart), theirs.filter(isCompared).map(keysPart));
+
+    const calls = [
+      ...[
+        'get a',
+        'set a b',
+        'set a b GET',
+        'mset a 1 b 2',
+        'del a b',
+        'rename a b',
+        'lmove a a left left',
+        'ping',
+        'get',
+      ],
+      ...[
+        'bitfield a get u8 0',
+        'bitfield a incrby u8 0 1',
+        'bitop and a b c',
+        'zunionstore a 2 b c',
+        'sort a store b',
+        'sort a',
+      ],
+      ...[
+        'xread streams a b 0 0',
+        'xreadgroup group g c streams a >',
+        'xgroup create a g 0',
+        'xinfo stream a',
+        'object encoding a',
+      ],
+      ...['eval x 1 a', 'eval x 0', 'georadius a 1 1 1 m store b', 'georadius a 1 1 1 m', 'blpop a b 0'],
+    ].map((call) => `command getkeysandflags ${call}`);
+    const positions = [-100, -25, -5, -3, -1, 0, 2, 30];
+    const ranges = positions.flatMap((start) =>
+      positions.flatMap((end) => ['byte', 'bit'].map((unit) => `${start} ${end} ${unit}`)),
+    );
+    calls.push(
+      'set bits abc',
+      ...ranges.flatMap((range) => [`bitpos bits 0 ${range}`, `bitpos bits 1 ${range}`]),
+    );
+    const replies = await send(calls.map((call) => call.split(' ')));
+    const [ourReplies, theirReplies] = replies.map((each) =>
+      each.map((reply, index) => `${calls[index]}: ${JSON.stringify(reply)}`),
+    );
+    assert.deepEqual(ourReplies, theirReplies);
+
+    const lists = await send([['command', 'list', 'filterby', 'pattern', 'x[gi]*']]);
+    assert.deepEqual(comparable(lists[0]?.[0], 'smembers'), comparable(lists[1]?.[0], 'smembers'));
   },
 );

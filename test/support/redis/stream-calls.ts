@@ -110,12 +110,9 @@ export function randomStreamCalls(random: () => number, count: number): readonly
 
 /** Normalises a raw reply for comparison by masking timestamps, idle times and radix tree statistics. */
 export function comparable(raw: string): string {
-  // Redis 7.2 added the consumer fields `inactive` and `active-time`. Remove them.
   return raw
-    .replace(/\$\d+\r\n(?:inactive|active-time)\r\n:-?\d+\r\n/g, '')
-    .replace(/[*%]\d+(\r\n\$4\r\nname\r\n\$\d+\r\n\w*\r\n\$\d+\r\n(?:pending|seen-time)\r\n)/g, 'consumer$1')
     .replace(/:\d{12,}/g, ':time')
-    .replace(/(\r\n(?:idle|seen-time|radix-tree-keys|radix-tree-nodes)\r\n):\d+/g, '$1')
+    .replace(/(\r\n(?:idle|inactive|seen-time|radix-tree-keys|radix-tree-nodes)\r\n):\d+/g, '$1')
     .replace(
       /(\*4\r\n\$\d+\r\n\d+-\d+\r\n\$\d+\r\n\w+\r\n):(\d+)/g,
       (_, start, idle) => start + (Number(idle) > 500_000 ? 'long' : 'short'),
