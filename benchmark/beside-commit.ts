@@ -94,6 +94,15 @@ const changeLoads: readonly Load[] = [
     'MULTI, random keys': ['MULTI', 'INCR m#', 'INCR m#', 'EXEC'],
     'MULTI, one group': ['MULTI', 'INCR {g}#', 'INCR {g}#', 'EXEC'],
   }).map(([name, commands]) => ({ ...ofRedis, name, mix: { ...counts, commands } })),
+  // A Node.js application shares one connection, so these rates limit the whole process.
+  ...Object.entries({
+    HSET: 'HSET ph# name value#',
+    RPUSH: 'RPUSH pl# job',
+    EVAL: `EVAL "return redis.call('INCR', KEYS[1])" 1 pn#`,
+  }).map(([name, command]) => {
+    const load = { ...ofRedis, connections: 1, pipeline: 100, numbers: 2_000 };
+    return { ...load, name: `${name}, pipelined`, mix: { ...counts, commands: [command] } };
+  }),
   { ...ofRedis, name: 'ZADD, large', mix: { ...counts, commands: ['ZADD long # #'] }, numbers: members },
 ];
 const loads = values.changes ? changeLoads : plainLoads;

@@ -181,6 +181,8 @@ export const clientLimits = {
    * thousand.
    */
   subscriptionsMax: 100_000,
+  /** Maximum total size of the pipelined waking writes, such as `RPUSH`, that share one transaction. */
+  wakingWriteBytesAtOnce: 256 * 1024,
   /** Maximum blocked clients (`BLPOP`) served by one atomic update. */
   redisWaitersPerChange: 256,
   /**

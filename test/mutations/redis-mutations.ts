@@ -328,8 +328,33 @@ export const redisMutations: readonly Mutation[] = [
     guarantee:
       'a write that can wake a blocked client takes effect after the earlier writes of its connection',
     file: 'src/frontends/redis/connection/pending-queue.ts',
-    find: 'if (next.mayWake && this.#writesOtherThan(next.token)) return false;',
+    find: 'if (next.mayWake && proviso === undefined && this.#writesOtherThan(next.token)) return false;',
     replace: '',
+    tests: ['src/frontends/redis/connection/wake-order.test.ts'],
+  },
+  {
+    name: 'redis-parked-writes-wait',
+    guarantee:
+      'waking writes that share a transaction take effect after the earlier writes of their connection',
+    file: 'src/frontends/redis/connection/waking-writes.ts',
+    find: ' || this.#queue.blocking > parked.length',
+    replace: '',
+    tests: ['src/frontends/redis/connection/wake-order.test.ts'],
+  },
+  {
+    name: 'redis-parked-writes-run-once',
+    guarantee: 'waking writes are not repeated after a transaction with an unknown outcome',
+    file: 'src/frontends/redis/connection/waking-writes.ts',
+    find: 'isUnknown ? shared : undefined',
+    replace: 'undefined',
+    tests: ['src/frontends/redis/connection/wake-order.test.ts'],
+  },
+  {
+    name: 'redis-early-script-waits',
+    guarantee: 'a script that wakes a client takes effect after the earlier writes of its connection',
+    file: 'src/frontends/redis/scripts/early-scripts.ts',
+    find: 'if (!earlier.areRunning()) return;',
+    replace: 'return;',
     tests: ['src/frontends/redis/connection/wake-order.test.ts'],
   },
   {

@@ -52,6 +52,8 @@ export interface OperationOfCells {
   readonly isTrial?: boolean;
   /** A cache of the last decoded value. It is set only for read-only commands, which can safely share the decoded object. */
   readonly lastRead?: LastRead | undefined;
+  /** Set while a script runs early (scripts/early-scripts.ts). Aborts the run unless its connection's earlier writes have finished. */
+  requireOrder?: (() => void) | undefined;
   /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
   /** Returns the cell of another key. Absent in a single-key operation; `KeyCell.beside` then returns the same cell for every key. */

@@ -103,6 +103,7 @@ export class OperationCells implements OperationOfCells {
   /** The pub/sub messages to send; undefined until a command first uses `outbox`. */
   messages: Outbox | undefined;
   meter: OperationMeter | undefined = undefined;
+  requireOrder: (() => void) | undefined = undefined;
   readonly #operation: OperationOfClients;
   /** Whether the access path can handle several keys atomically. */
   readonly #isTogether: boolean;

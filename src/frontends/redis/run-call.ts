@@ -6,7 +6,7 @@ import { runKeyByKey, runPlainly } from './by-key.ts';
 import type { Call } from './command.ts';
 import { inElementParts } from './element-parts.ts';
 import { sendCall, sendCallAtOnce } from './home/sent-calls.ts';
-import type { KeyCell, Repeated } from './key-cell.ts';
+import type { KeyCell, OperationOfCells, Repeated } from './key-cell.ts';
 import { OperationMeter } from './memory/operation-meter.ts';
 import { chargedReply, meteredReply } from './memory/reply-builder.ts';
 import { Outbox } from './pubsub/outbox.ts';
@@ -16,6 +16,7 @@ import type { Session } from './session.ts';
 import { KeyWanted } from './operation-cells.ts';
 import { changeInQueue, isBusy } from './operation-queues.ts';
 import { runOperation } from './operation.ts';
+import { runEarly, type EarlierWrites } from './scripts/early-scripts.ts';
 import { replyOfThrown } from './store-replies.ts';
 import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
 
@@ -23,11 +24,12 @@ import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
 export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {
   const plan = planOf(session, call, when);
   const meter = new OperationMeter(session);
+  const earlier = session.request?.earlierWrites;
   const preparing = plan.kind === 'home' ? undefined : call.command.prepare?.(session, call.words);
   // Plan again after `prepare`: a fetched script may turn out to be read-only.
   return (
-    preparing?.then(() => follow(session, call, planOf(session, call, when), meter)) ??
-    follow(session, call, plan, meter)
+    preparing?.then(() => follow(session, call, planOf(session, call, when), meter, earlier)) ??
+    follow(session, call, plan, meter, earlier)
   );
 }
 
@@ -42,7 +44,13 @@ export async function runAmongOthers(session: Session, call: Call): Promise<Repl
   }
 }
 
-function follow(session: Session, call: Call, plan: Plan, meter: OperationMeter): Reply | Promise<Reply> {
+function follow(
+  session: Session,
+  call: Call,
+  plan: Plan,
+  meter: OperationMeter,
+  earlier: EarlierWrites | undefined,
+): Reply | Promise<Reply> {
   const { command, words } = call;
   switch (plan.kind) {
     case 'home':
@@ -66,7 +74,11 @@ function follow(session: Session, call: Call, plan: Plan, meter: OperationMeter)
       const declared = isLazy && keys.length > 1 ? { ...plan, keys: keys.slice(0, 1) } : plan;
       const work: Repeated = (cell) => runOn(keys.length > 1 && !isLazy ? cell.firstOf(keys) : cell, call);
       const isQuick = words.length <= quickWordsMax && command.flags.includes('fast');
-      return runPlanned(session, declared, isQuick ? work : paced(work, meter), meter);
+      if (earlier !== undefined)
+        return runEarly(earlier, (requireOrder) =>
+          runPlanned(session, declared, work, { meter, requireOrder }),
+        );
+      return runPlanned(session, declared, isQuick ? work : paced(work, meter), { meter });
     }
   }
 }
@@ -96,9 +108,15 @@ export function runPlanned(
   session: Session,
   plan: OperationPlan,
   work: Repeated,
-  meter = new OperationMeter(session),
+  {
+    meter = new OperationMeter(session),
+    requireOrder,
+  }: Pick<OperationOfCells, 'meter' | 'requireOrder'> = {},
 ): Promise<Reply> {
-  const metered: Repeated = (cell) => meter.begin(cell, work);
+  const metered: Repeated = (cell) => {
+    cell.operation.requireOrder = requireOrder;
+    return meter.begin(cell, work);
+  };
   return meter.run(() => runWithKeys(session, plan, metered, meter));
 }
 

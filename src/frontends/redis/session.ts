@@ -31,6 +31,7 @@ import { SessionSubscriptions } from './pubsub/session-subscriptions.ts';
 import type { ScanPlaces } from './keys/scan-cursor.ts';
 import type { LastRead } from './last-read.ts';
 import type { MeteredRequest, OperationMeter } from './memory/operation-meter.ts';
+import type { EarlierWrites } from './scripts/early-scripts.ts';
 import type { EventShares } from './pubsub/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyFollowers } from './tracking/key-followers.ts';
@@ -196,7 +197,7 @@ export class Session implements WaitingClient {
    */
   readsHome = false;
   /** The request that was started last, while it runs. Its operations charge their memory to it. */
-  request: MeteredRequest | undefined = undefined;
+  request: (MeteredRequest & { readonly earlierWrites?: EarlierWrites | undefined }) | undefined = undefined;
   /** The operations that are waiting for memory, or for an earlier operation that is. */
   readonly deferred: OperationMeter[] = [];
   lastCommand = '';

@@ -9,7 +9,8 @@
  *   group (keys stored as one unit, such as those with the same {hash tag}).
  * - Requests that are forwarded to another region run concurrently, since that region preserves their order.
  * - A pub/sub message is sent once all earlier requests are done, but later requests don't wait for its delivery.
- * - A write that can wake a blocked client waits for all earlier writes, so that the woken client sees their results.
+ * - A write that can wake a blocked client waits for all earlier writes, so that the woken client sees their results. Such writes
+ *   may wait together (waking-writes.ts). A script starts early, and waits only if it reaches such a write (`EarlierWrites`).
  */
 
 import { limits } from '../../../core/limits.ts';
@@ -41,6 +42,8 @@ export class PendingQueue {
    */
   #readKeys = 0;
   #writtenKeys = 0;
+  /** The scripts that wait for earlier writes. */
+  #awaiting: Map<PendingReply, () => void> | undefined;
 
   push(pending: PendingReply): void {
     if (this.#tail === undefined) this.head = pending;
@@ -89,17 +92,52 @@ export class PendingQueue {
     if (pending.isForHome) this.#runningAtHome--;
     if (pending.access === 'alone') this.#runningAlone--;
     else if (pending.access === 'ahead') this.#runningAhead--;
+    if (this.#awaiting !== undefined) this.#resumeFirstWrite(this.#awaiting);
+  }
+
+  /** The number of running requests that later requests may have to wait for. */
+  get blocking(): number {
+    return this.running - this.#runningAhead;
+  }
+
+  /** Whether only the order of waking writes, and no exclusive request, keeps this request from starting. */
+  holdsBackWakingWrite(next: PendingReply): boolean {
+    return this.#runningAlone === 0 && this.#writesOtherThan(next.token);
+  }
+
+  /** Whether a write that precedes this running request has not finished. */
+  hasWriteBefore(request: PendingReply): boolean {
+    for (let pending = this.head; pending !== undefined && pending !== request; pending = pending.next) {
+      if (pending.running && pending.access === 'write') return true;
+    }
+    return false;
+  }
+
+  /** Resolves once `hasWriteBefore` is false. */
+  afterWritesBefore(request: PendingReply): Promise<void> {
+    if (!this.hasWriteBefore(request)) return Promise.resolve();
+    return new Promise((resume) => (this.#awaiting ??= new Map()).set(request, resume));
+  }
+
+  /** Resumes the oldest running write, if it is waiting for earlier ones. */
+  #resumeFirstWrite(awaiting: Map<PendingReply, () => void>): void {
+    let first = this.head;
+    while (first !== undefined && !(first.running && first.access === 'write')) first = first.next;
+    if (first === undefined) return;
+    awaiting.get(first)?.();
+    awaiting.delete(first);
+    if (awaiting.size === 0) this.#awaiting = undefined;
   }
 
   /** Whether a request may start while the current requests are running. */
-  allows(next: PendingReply): boolean {
+  allows(next: PendingReply, proviso?: 'unless it wakes'): boolean {
     if (this.running === this.#runningAhead) return true;
     // Forward requests to the other region concurrently. Sent one by one, each would cost a cross-region round trip.
     if (next.isForHome && this.running === this.#runningAtHome) return true;
     if (next.access === 'ahead') return false;
     if (next.access === 'alone') return next.followsTogether && this.#isAllOf(next.token);
     if (this.#runningAlone > 0) return false;
-    if (next.mayWake && this.#writesOtherThan(next.token)) return false;
+    if (next.mayWake && proviso === undefined && this.#writesOtherThan(next.token)) return false;
     const isWrite = next.access === 'write';
     const keys = isWrite ? this.#writtenKeys | this.#readKeys : this.#writtenKeys;
     return (keys & bitOf(next.token)) === 0 || !this.#conflictsWith(next);

@@ -1,46 +1,146 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { createDeferred } from '../../../core/open-promise.ts';
+import { clientLimits } from '../../client-limits.ts';
+
+const pipelineOf = (requests: readonly string[]): Buffer =>
+  Buffer.concat(requests.map((request) => multibulk(...wordsOf(request))));
+const evalOf = (script: string, key: string): string => `EVAL "${script}" 1 ${key}`;
+const increment = "return redis.call('INCR', KEYS[1])";
+
+/** A connection whose pipelines begin with a slow write of another key. */
+async function startBehindSlowWrite(context: TestContext, config?: Parameters<typeof startRedisHarness>[1]) {
+  const harness = await startRedisHarness(context, config);
+  const { node, frontend } = harness;
+  const client = await harness.connect();
+  const change = node.changeRecords.bind(node);
+  const stateOf = (): string => JSON.stringify([...node.records.values()].map(({ bytes }) => bytes));
+  /** `isOvertaken` tells whether a request took effect before the slow write. `updates` has the number of keys of each later update. */
+  const send = async (...requests: string[]) => {
+    const slow = createDeferred<void>();
+    const updates: number[] = [];
+    node.changeRecords = async (asked) => {
+      if (Buffer.from(asked.key).toString() === 'slow') await slow.promise;
+      else updates.push(new Set([asked.key, ...(asked.keys ?? [])].map(String)).size);
+      return await change(asked);
+    };
+    const [before, processed] = [stateOf(), frontend.figures.commandsProcessed];
+    client.send(pipelineOf(['HINCRBY slow n 1', ...requests]));
+    while (frontend.figures.commandsProcessed === processed) await nextTurn();
+    for (let turn = 0; turn < 20; turn++) await nextTurn();
+    const isOvertaken = stateOf() !== before;
+    slow.resolve();
+    const [, ...replies] = await client.replies(requests.length + 1);
+    return { isOvertaken, replies, updates };
+  };
+  return { ...harness, send };
+}
 
 test('a write that can wake a blocked client takes effect after the earlier writes of its connection', async (context) => {
-  const { node, connect, frontend } = await startRedisHarness(context);
+  const { send, node } = await startBehindSlowWrite(context);
+  node.treesFromBytes = 4096;
+  for (const request of [
+    ...['LPUSH q job', 'RPUSH q job', 'LPUSHX q job', 'LINSERT q BEFORE job x', 'LMOVE q r LEFT LEFT'],
+    ...['ZADD z 1 job', 'ZINCRBY z 1 job', 'GEOADD z 1 1 place', 'XADD s * job 1', 'XGROUP CREATE s g 0'],
+    ...[
+      'SORT r ALPHA STORE t',
+      'RENAME t u',
+      'MOVE u 1',
+      evalOf("return redis.call('LPUSH', KEYS[1], 1)", 'q'),
+    ],
+  ]) {
+    const { isOvertaken, replies } = await send(request);
+    assert.doesNotMatch(replies[0] ?? '', /^-|^:0\r/, request);
+    assert.equal(isOvertaken, false, request);
+  }
+  for (const request of ['HSET other a 1', 'SET k v', 'INCR n', 'LPOP q'])
+    assert.equal((await send(request)).isOvertaken, true, request);
+});
+
+test('consecutive waking writes share one transaction, and each gets its own reply', async (context) => {
+  const { send, ask } = await startBehindSlowWrite(context);
+  await ask('SET', 'text', 'x');
+  const { isOvertaken, replies, updates } = await send(
+    'RPUSH a 1',
+    'RPUSH text 1',
+    'ZADD b 1 m',
+    'RPUSH a 2',
+  );
+  assert.deepEqual(
+    replies.map((reply) => reply.slice(0, 4)),
+    [':1\r\n', '-WRO', ':1\r\n', ':2\r\n'],
+  );
+  assert.deepEqual({ isOvertaken, updates }, { isOvertaken: false, updates: [3] });
+});
+
+test('a request behind waking writes sees them, and a transaction has a bounded size', async (context) => {
+  const { send } = await startBehindSlowWrite(context);
+  const third = 'x'.repeat(clientLimits.wakingWriteBytesAtOnce / 3);
+  const pushes = Array.from({ length: 5 }, (_, at) => `RPUSH l${at} ${at === 0 ? 'x' : third}`);
+  const { replies, updates } = await send(...pushes, 'LLEN l0', 'RPUSH l0 y', 'LPOP l0 2');
+  assert.deepEqual(replies.slice(-3), [':1\r\n', ':2\r\n', '*2\r\n$1\r\nx\r\n$1\r\ny\r\n']);
+  assert.equal(Math.max(...updates), 3);
+});
+
+test('without atomic transactions, waking writes run singly', async (context) => {
+  const { send } = await startBehindSlowWrite(context, { transactions: 'batch' });
+  assert.deepEqual(await send('RPUSH a 1', 'RPUSH b 1'), {
+    isOvertaken: false,
+    replies: [':1\r\n', ':1\r\n'],
+    updates: [1, 1],
+  });
+});
+
+test('waking writes run singly if their transaction is refused, and never again if its outcome is unknown', async (context) => {
+  const { node, connect } = await startRedisHarness(context);
   const client = await connect();
   const change = node.changeRecords.bind(node);
-  /** Whether a request starts while an earlier request on another key is in flight. */
-  const overtakes = async (request: string): Promise<boolean> => {
-    const held = createDeferred<void>();
-    node.changeRecords = async (asked) => await held.promise.then(() => change(asked));
-    const before = frontend.figures.commandsProcessed;
-    client.send(Buffer.concat([multibulk('HSET', 'job', 'data', 'x'), multibulk(...wordsOf(request))]));
-    while (frontend.figures.commandsProcessed === before) await nextTurn();
-    const begun = frontend.figures.commandsProcessed - before;
-    held.resolve();
-    await client.replies(2);
-    return begun === 2;
+  let outcome: Awaited<ReturnType<typeof change<never>>>;
+  node.changeRecords = async (asked) => ((asked.keys?.length ?? 0) > 0 ? outcome : await change(asked));
+  const push = async (): Promise<string[]> => {
+    client.send(pipelineOf(['HSET job a 1', 'RPUSH a 1', 'RPUSH b 1', 'LLEN a']));
+    return (await client.replies(4)).slice(1).map((reply) => reply.split(/[ \r]/)[0] ?? '');
   };
-  for (const request of [
-    ...[
-      'LPUSH q job',
-      'RPUSH q job',
-      'LPUSHX q job',
-      'LINSERT q BEFORE job x',
-      'LMOVE q r LEFT LEFT',
-      'RENAME q r',
-    ],
-    ...[
-      'ZADD z 1 job',
-      'ZINCRBY z 1 job',
-      'GEOADD z 1 1 job',
-      'XADD s * job 1',
-      'XGROUP SETID s g 0',
-      'MOVE q 1',
-    ],
-    ...['RESTORE q 0 "\\x01"', 'SORT r STORE q', `EVAL "return redis.call('LPUSH', KEYS[1], 1)" 1 q`],
-  ])
-    assert.equal(await overtakes(request), false, request);
-  for (const request of ['HSET other a 1', 'SET k v', 'INCR n', 'LLEN q', 'LPOP q', 'RESTORE k 0 "\\x00"'])
-    assert.equal(await overtakes(request), true, request);
+  outcome = { kind: 'refused', code: 'OVERLOADED', message: 'too many transactions' };
+  assert.deepEqual(await push(), [':1', ':1', ':1']);
+  outcome = { kind: 'unknown', code: 'TIMEOUT', attempts: [], message: 'no majority answered' };
+  assert.deepEqual(await push(), ['-UNKNOWN', '-UNKNOWN', ':1']);
 });
+
+test('a script on its own key does not wait for earlier writes', async (context) => {
+  const { send } = await startBehindSlowWrite(context);
+  const limiter =
+    "redis.call('TIME') redis.call('INCR', KEYS[1]) return redis.call('PEXPIRE', KEYS[1], 1000)";
+  assert.deepEqual(await send(evalOf(limiter, 'a'), evalOf(increment, 'b'), evalOf(increment, 'b')), {
+    isOvertaken: true,
+    replies: [':1\r\n', ':1\r\n', ':2\r\n'],
+    updates: [1, 1, 1],
+  });
+});
+
+for (const [what, call] of Object.entries({
+  'wakes a client': "'RPUSH', KEYS[1], 1",
+  publishes: "'PUBLISH', 'channel', 1",
+  'reads another key': "'HGET', 'slow', 'n'",
+})) {
+  test(`a script that ${what} takes effect once, after the earlier writes, even if it catches errors`, async (context) => {
+    const { send, ask } = await startBehindSlowWrite(context);
+    const script = `redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1]) local seen = redis.pcall(${call}) redis.pcall('SADD', KEYS[1], 1) return seen`;
+    const { isOvertaken, replies } = await send(evalOf(script, 'k'), 'EXISTS k');
+    assert.equal(isOvertaken, false);
+    assert.deepEqual(replies, [
+      { 'wakes a client': ':1\r\n', publishes: ':0\r\n', 'reads another key': '$1\r\n1\r\n' }[what],
+      ':1\r\n',
+    ]);
+    // Further scripts are likely to do the same, so they are not run in vain.
+    assert.deepEqual(await send(evalOf(increment, 'n')), {
+      isOvertaken: false,
+      replies: [':1\r\n'],
+      updates: [1],
+    });
+    assert.equal(await ask('GET', 'n'), '$1\r\n1\r\n');
+  });
+}

@@ -210,6 +210,8 @@ export class ScriptMachine {
     }
     if (cell.operation.isWatched === true) cell.outbox.noteCall({ command, words });
     const { anywhere, onKey, event, keyAt } = command;
+    if (cell.operation.requireOrder !== undefined && !isIndependent(cell, command, words))
+      cell.operation.requireOrder();
     if (anywhere !== undefined) return anywhere(cell, words);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
     // Fast path for single-key commands, since a script may run dozens of them.
@@ -217,6 +219,15 @@ export class ScriptMachine {
     const first = onlyKey === undefined ? cell.firstOf(keysOf(command, words)) : cell.beside(onlyKey);
     return first.during(event, onKey, words);
   }
+}
+
+/** Whether a command depends on nothing but the script's declared key, and can neither wake nor notify another client. */
+function isIndependent({ name }: KeyCell, command: Command, words: readonly Buffer[]): boolean {
+  const { keyAt, mayWake = false } = command;
+  if (command.name === 'time') return true;
+  const keys = keyAt === undefined ? keysOf(command, words) : [words[keyAt]];
+  const isOwnKey = keys.length === 1 && keys[0]?.equals(name) === true;
+  return isOwnKey && !(typeof mayWake === 'function' ? mayWake(words) : mayWake);
 }
 
 /** Runs `use`, and converts Lua errors and stack overflows to a `CommandError` for the client. */
