@@ -106,7 +106,7 @@ test('waking writes run singly if their transaction is refused, and never again 
   };
   outcome = { kind: 'refused', code: 'OVERLOADED', message: 'too many transactions' };
   assert.deepEqual(await push(), [':1', ':1', ':1']);
-  outcome = { kind: 'unknown', code: 'TIMEOUT', attempts: [], message: 'no majority answered' };
+  outcome = { kind: 'unknown', code: 'QUORUM_NOT_MET', attempts: [], message: 'no majority answered' };
   assert.deepEqual(await push(), ['-UNKNOWN', '-UNKNOWN', ':1']);
 });
 
