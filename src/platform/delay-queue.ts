@@ -6,6 +6,20 @@
  * timer fires or is cancelled, so the garbage collector can free the callback.
  */
 
+/** The monotonic time and the timers of the runtime. Tests supply their own, to control when timers fire. */
+export interface TimeSource {
+  now(): number;
+  /** Like `setTimeout`: the callback may run up to a millisecond early. */
+  startTimeout(callback: () => void, delayMs: number): Timeout;
+}
+
+export type Timeout = Record<'ref' | 'unref' | 'close', () => unknown>;
+
+export const nodeTime: TimeSource = {
+  now: () => performance.now(),
+  startTimeout: (callback, delayMs) => setTimeout(callback, delayMs),
+};
+
 interface Entry {
   readonly dueMs: number;
   /** Cleared when the timer fires or is cancelled. */
@@ -16,25 +30,28 @@ const slotsMin = 16;
 
 export class DelayQueue {
   readonly #delayMs: number;
+  readonly #time: TimeSource;
   #slots: (Entry | undefined)[] = new Array<Entry | undefined>(slotsMin).fill(undefined);
   /** Positions of the oldest timer and of the next free slot. Both increase monotonically, and are masked to index `#slots`. */
   #head = 0;
   #tail = 0;
   #live = 0;
-  #timer: NodeJS.Timeout | undefined;
+  /** The Node timer. It stays set while its callbacks run, so that a callback's `start` does not arm it for the full delay. */
+  #timer: Timeout | undefined;
 
   /** `delayMs` must be an integer within the range that `setTimeout` accepts. */
-  constructor(delayMs: number) {
+  constructor(delayMs: number, time = nodeTime) {
+    this.#time = time;
     this.#delayMs = delayMs;
   }
 
   /** Calls `callback` once after the delay, in a later tick. The returned function cancels the timer. */
   start(callback: () => void): () => void {
-    const entry: Entry = { dueMs: performance.now() + this.#delayMs, callback };
+    const entry: Entry = { dueMs: this.#time.now() + this.#delayMs, callback };
     if (this.#tail - this.#head === this.#slots.length) this.#grow();
     this.#slots[this.#tail++ & (this.#slots.length - 1)] = entry;
     this.#live++;
-    if (this.#timer === undefined) this.#timer = setTimeout(this.#onTimer, this.#delayMs);
+    if (this.#timer === undefined) this.#timer = this.#time.startTimeout(this.#onTimer, this.#delayMs);
     else if (this.#live === 1) this.#timer.ref();
     return () => this.#cancel(entry);
   }
@@ -64,8 +81,7 @@ export class DelayQueue {
   }
 
   readonly #onTimer = (): void => {
-    this.#timer = undefined;
-    const nowMs = performance.now();
+    const nowMs = this.#time.now();
     try {
       for (let entry = this.#forgetEnded(); entry !== undefined; entry = this.#forgetEnded()) {
         if (entry.dueMs > nowMs) break;
@@ -76,9 +92,8 @@ export class DelayQueue {
     } finally {
       // Re-arm the Node timer even if a callback throws, so that the remaining timers still fire.
       const next = this.#forgetEnded();
-      if (next !== undefined && this.#timer === undefined) {
-        this.#timer = setTimeout(this.#onTimer, Math.max(1, Math.ceil(next.dueMs - performance.now())));
-      }
+      this.#timer =
+        next && this.#time.startTimeout(this.#onTimer, Math.max(1, Math.ceil(next.dueMs - this.#time.now())));
     }
   };
 

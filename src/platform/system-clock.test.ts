@@ -1,9 +1,37 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { testClockContract } from '../../test/support/ports/clock-contract.ts';
+import { testClockContract, testTimerPunctuality } from '../../test/support/ports/clock-contract.ts';
+import type { TimeSource } from './delay-queue.ts';
 import { SystemClock } from './system-clock.ts';
 
 testClockContract('SystemClock', (body) => body(new SystemClock()));
+
+// The time source behaves as Node does on an idle machine: it counts whole milliseconds, so a timeout may fire early.
+for (const startMs of [0.7, 2 ** 32 - 50.3]) {
+  testTimerPunctuality(`SystemClock on controlled time, from ${startMs} ms`, async (body) => {
+    let nowMs = startMs;
+    const pending = new Set<{ readonly atMs: number; readonly callback: () => void }>();
+    const time: TimeSource = {
+      now: () => nowMs,
+      startTimeout: (callback, delayMs) => {
+        assert.ok(delayMs >= 0 && delayMs < 2 ** 31, `Node warns of a delay of ${delayMs}`);
+        const timeout = { atMs: Math.floor(nowMs) + Math.max(1, delayMs), callback };
+        pending.add(timeout);
+        return { ref: () => {}, unref: () => {}, close: () => pending.delete(timeout) };
+      },
+    };
+    const done = body(new SystemClock(time));
+    done.catch(() => pending.clear());
+    while (pending.size > 0) {
+      const next = [...pending].reduce((first, other) => (other.atMs < first.atMs ? other : first));
+      pending.delete(next);
+      nowMs = next.atMs;
+      next.callback();
+      await new Promise(setImmediate);
+    }
+    await done;
+  });
+}
 
 test('a timer beyond the range of Node is split: Node would fire it at once', async () => {
   const warnings: string[] = [];

@@ -6,7 +6,7 @@
  */
 
 import type { CancelTimer, Clock } from '../ports/clock.ts';
-import { DelayQueue } from './delay-queue.ts';
+import { DelayQueue, nodeTime, type TimeSource } from './delay-queue.ts';
 
 /** The longest delay that `setTimeout` supports. */
 const nodeDelayMsMax = 2 ** 31 - 1;
@@ -18,27 +18,33 @@ const queuedDelayMsMax = 4_096;
 
 export class SystemClock implements Clock {
   readonly #queues = new Map<number, DelayQueue>();
+  readonly #time: TimeSource;
+
+  constructor(time = nodeTime) {
+    this.#time = time;
+  }
 
   wallNow(): number {
     return Date.now();
   }
 
   monotonicNow(): number {
-    return performance.now();
+    return this.#time.now();
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
     if (delayMs > 0 && delayMs <= queuedDelayMsMax) {
       return this.#queueOf(Math.ceil(delayMs)).start(callback);
     }
-    const dueMs = performance.now() + delayMs;
-    let timer = setTimeout(onTimer, clampDelay(delayMs));
+    const time = this.#time;
+    const dueMs = time.now() + delayMs;
+    let timer = time.startTimeout(onTimer, clampDelay(delayMs));
     function onTimer(): void {
-      const remainingMs = dueMs - performance.now();
-      if (remainingMs > 0) timer = setTimeout(onTimer, clampDelay(remainingMs));
+      const remainingMs = dueMs - time.now();
+      if (remainingMs > 0) timer = time.startTimeout(onTimer, clampDelay(remainingMs));
       else callback();
     }
-    return () => clearTimeout(timer);
+    return () => void timer.close();
   }
 
   nextTurn(callback: () => void): void {
@@ -48,13 +54,14 @@ export class SystemClock implements Clock {
   #queueOf(delayMs: number): DelayQueue {
     let queue = this.#queues.get(delayMs);
     if (queue === undefined) {
-      queue = new DelayQueue(delayMs);
+      queue = new DelayQueue(delayMs, this.#time);
       this.#queues.set(delayMs, queue);
     }
     return queue;
   }
 }
 
+/** Node prints a warning for a delay that is negative or too long. */
 function clampDelay(delayMs: number): number {
-  return Math.min(Math.ceil(delayMs), nodeDelayMsMax);
+  return Math.min(Math.max(0, Math.ceil(delayMs)), nodeDelayMsMax);
 }

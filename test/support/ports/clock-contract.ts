@@ -121,6 +121,56 @@ export function testClockContract(name: string, withClock: WithClock): void {
   });
 }
 
+/**
+ * Registers the tests of how late a timer may fire. They need a clock whose time is controlled, because real timers are as late as the
+ * machine is busy.
+ */
+export function testTimerPunctuality(name: string, withClock: WithClock): void {
+  const lateMsMax = 2;
+  /** Resolves to how late a timer fired. `inCallback` runs within its callback. */
+  const lateness = (clock: Clock, delayMs: number, inCallback = (): void => {}): Promise<number> => {
+    const dueMs = clock.monotonicNow() + Math.max(0, delayMs);
+    return new Promise((resolve) => {
+      clock.startTimer(delayMs, () => {
+        resolve(clock.monotonicNow() - dueMs);
+        inCallback();
+      });
+    });
+  };
+  const assertPunctual = (lateMs: number): void =>
+    assert.ok(lateMs >= 0 && lateMs <= lateMsMax, `a timer fired ${lateMs} ms late`);
+
+  describe(`${name}: punctuality`, () => {
+    test('a timer is on time although the callback of an earlier one restarts a timer of the same delay', () =>
+      withClock(async (clock) => {
+        for (const delayMs of [10, 1_000, 5_000]) {
+          let restarted: Promise<number> | undefined;
+          const first = lateness(clock, delayMs, () => void (restarted = lateness(clock, delayMs)));
+          await timer(clock, delayMs / 3);
+          assertPunctual(await lateness(clock, delayMs));
+          assertPunctual(await first);
+          assertPunctual((await restarted) ?? NaN);
+        }
+      }));
+
+    test('timers are on time in any mix of delays, starts from callbacks and cancellations', () =>
+      withClock(async (clock) => {
+        const delaysMs = [-5, 0, 0.4, 7, 7, 100, 100, 4_096, 4_097];
+        const started: Promise<number>[] = [];
+        const start = (step: number): void => {
+          const delayMs = delaysMs[(step * step + (step >>> 2)) % delaysMs.length] ?? 0;
+          if (step % 5 === 0) clock.startTimer(delayMs, () => assert.fail('was cancelled'))();
+          started.push(lateness(clock, delayMs, () => (step < 600 ? start(step + 201) : undefined)));
+        };
+        for (let step = 0; step < 200; step++) {
+          start(step);
+          await timer(clock, step % 4);
+        }
+        for (const each of started) assertPunctual(await each);
+      }));
+  });
+}
+
 function timer(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     clock.startTimer(delayMs, resolve);
