@@ -16,11 +16,12 @@ import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ScanOutcome, ScanPlace } from '../../../replica/requests/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
+import { KeyDeadlines } from './key-deadlines.ts';
 
 interface Server {
   readonly node: NodeApi;
   readonly wallNow: () => number;
-  readonly after: (delayMs: number, callback: () => void) => void;
+  readonly after: (delayMs: number, callback: () => void) => () => void;
 }
 
 export interface ExpiredKeysOptions {
@@ -34,25 +35,22 @@ export interface ExpiredKeysOptions {
 }
 
 const channel = Buffer.from('expired-keys');
-/** The width of a timer bucket. Keys that expire in the same bucket are checked together. */
-const bucketMs = 50;
 /** Before a replica raises the event itself, it waits this long for each live replica that precedes it in the key's preference list. */
 const delayPerRankMs = 1_000;
 const retryMs = 500;
 /** When rescans are needed back to back, the pause after each scan is this multiple of the scan's duration, capped at `restMsMax`. */
 const restFactor = 9;
 const restMsMax = 10_000;
-/** The maximum delay of one timer. Node's timers overflow at 2^31 ms. */
-const delayMsMax = 2 ** 30;
 /** The maximum number of tracked keys. Each uses about 200 bytes. */
 const keysMax = 1_000_000;
 
 export class ExpiredKeys implements KeyNewsListener {
   readonly #server: Server;
   readonly #options: ExpiredKeysOptions;
-  /** The expiry time of each tracked key, in wall-clock milliseconds. */
-  readonly #expiries = new Map<string, number>();
-  readonly #buckets = new Map<number, Set<string>>();
+  /** The keys that have not expired yet. */
+  readonly #deadlines: KeyDeadlines;
+  /** The expiry time of each key that is due, until its expiry has been confirmed and announced. */
+  readonly #due = new Map<string, number>();
   #followsAll = false;
   #isScanning = false;
   /** The next scan must cover all keys written at or after this timestamp. Undefined if no scan is pending. */
@@ -61,10 +59,18 @@ export class ExpiredKeys implements KeyNewsListener {
   constructor(server: Server, options: ExpiredKeysOptions) {
     this.#server = server;
     this.#options = options;
+    this.#deadlines = new KeyDeadlines({
+      wallNow: () => server.wallNow(),
+      after: (delayMs, callback) => server.after(delayMs, callback),
+      onDue: (name, atMs) => {
+        this.#due.set(name, atMs);
+        void this.#look(name, atMs);
+      },
+    });
     server.node.messages.subscribe('nodes', channel, {
       receive: ({ content }) => {
         const [key, atMs] = JSON.parse(Buffer.from(content).toString()) as [string, number];
-        if (this.#expiries.get(key) === atMs) this.#expiries.delete(key);
+        if ((this.#due.get(key) ?? this.#deadlines.get(key)) === atMs) this.#forget(key);
       },
     });
   }
@@ -73,14 +79,18 @@ export class ExpiredKeys implements KeyNewsListener {
   follow(isWanted = this.#options.isWanted()): void {
     if (isWanted === this.#followsAll) return;
     this.#followsAll = isWanted;
-    if (!isWanted) return this.#server.node.messages.keyNews.end(this);
+    if (!isWanted) {
+      this.#deadlines.clear();
+      this.#due.clear();
+      return this.#server.node.messages.keyNews.end(this);
+    }
     void this.#server.node.messages.keyNews.listen(this);
     this.onGap(0);
   }
 
   onChange(key: Uint8Array, expiresAtMs: number | undefined): void {
-    if (expiresAtMs === undefined || expiresAtMs === 0) this.#expiries.delete(keyText(keyBytes(key)));
-    else this.expect(key, expiresAtMs);
+    if (expiresAtMs === undefined || expiresAtMs === 0) this.#forget(keyText(keyBytes(key)));
+    else this.#expect(key, expiresAtMs);
   }
 
   onGap(fromMs: number): void {
@@ -89,56 +99,42 @@ export class ExpiredKeys implements KeyNewsListener {
   }
 
   /** Tracks a key, and schedules a check at its expiry time. */
-  expect(key: Uint8Array, expiresAtMs: number): void {
+  #expect(key: Uint8Array, expiresAtMs: number): void {
     const name = keyText(keyBytes(key));
-    if (this.#expiries.size >= keysMax && !this.#expiries.has(name)) return;
-    this.#expiries.set(name, expiresAtMs);
-    this.#lookAt(name, expiresAtMs);
+    if (!this.#followsAll || this.#due.get(name) === expiresAtMs) return;
+    this.#due.delete(name);
+    if (!this.#isFull || this.#deadlines.get(name) !== undefined) this.#deadlines.set(name, expiresAtMs);
   }
 
-  #lookAt(name: string, atMs: number): void {
-    const bucket = Math.ceil(atMs / bucketMs);
-    const due = this.#buckets.get(bucket);
-    if (due !== undefined) {
-      due.add(name);
-      return;
-    }
-    this.#buckets.set(bucket, new Set([name]));
-    this.#wait(bucket);
+  #forget(name: string): void {
+    this.#deadlines.delete(name);
+    this.#due.delete(name);
   }
 
-  #wait(bucket: number): void {
-    const delayMs = Math.max(0, bucket * bucketMs - this.#server.wallNow());
-    this.#server.after(Math.min(delayMs, delayMsMax), () => {
-      if (delayMs > delayMsMax) return this.#wait(bucket);
-      const due = this.#buckets.get(bucket) ?? [];
-      this.#buckets.delete(bucket);
-      for (const name of due) {
-        const atMs = this.#expiries.get(name);
-        // The expiry may have been extended in the meantime.
-        if (atMs !== undefined && Math.ceil(atMs / bucketMs) <= bucket) void this.#look(name, atMs);
-      }
-    });
+  get #isFull(): boolean {
+    return this.#deadlines.size + this.#due.size >= keysMax;
   }
 
   /** Confirms with a quorum read that a key has expired, since a write through another node may have changed its value or expiry. */
   async #look(name: string, atMs: number): Promise<void> {
     const key = Buffer.from(name, 'latin1');
     const read = await this.#server.node.get({ key });
-    if (this.#expiries.get(name) !== atMs) return;
+    if (this.#due.get(name) !== atMs) return;
     if (read.kind === 'unavailable') {
-      return this.#server.after(retryMs, () => void this.#look(name, atMs));
+      this.#server.after(retryMs, () => void this.#look(name, atMs));
+      return;
     }
     const isGone = read.kind === 'missing' && read.digest?.tombstone !== true;
     if (!isGone) {
-      this.#expiries.delete(name);
-      if (read.kind === 'found' && read.version.expiresAtMs !== 0) this.expect(key, read.version.expiresAtMs);
+      this.#due.delete(name);
+      if (read.kind === 'found' && read.version.expiresAtMs !== 0)
+        this.#expect(key, read.version.expiresAtMs);
       return;
     }
     const { onExpired, isEventWanted } = this.#options;
     onExpired(key);
     if (isEventWanted()) this.#announceByRank(name, atMs);
-    else this.#expiries.delete(name);
+    else this.#due.delete(name);
   }
 
   #announceByRank(name: string, atMs: number): void {
@@ -151,7 +147,7 @@ export class ExpiredKeys implements KeyNewsListener {
     // arrive.
     const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const tell = (): void => {
-      if (this.#expiries.get(name) !== atMs) return;
+      if (this.#due.get(name) !== atMs) return;
       const content = Buffer.from(JSON.stringify([name, atMs]));
       void node.messages.publish({ channel, content, isSharded: false, isForNodes: true });
       this.#options.tell(key);
@@ -188,12 +184,12 @@ export class ExpiredKeys implements KeyNewsListener {
   async #scan(expiringFromMs: number): Promise<void> {
     const request = { expiringFromMs, limit: clientLimits.keysPageMax, cutsGroups: true };
     let from: ScanPlace | undefined = { high: 0, low: 0 };
-    while (from !== undefined && this.#followsAll && this.#expiries.size < keysMax) {
+    while (from !== undefined && this.#followsAll && !this.#isFull) {
       const page: ScanOutcome = await this.#server.node.scan({ ...request, from });
       if (page.kind === 'page') {
         const nowMs = this.#server.wallNow();
         for (const { key, digest } of page.entries) {
-          if (!digest.tombstone && digest.expiresAtMs > nowMs) this.expect(key, digest.expiresAtMs);
+          if (!digest.tombstone && digest.expiresAtMs > nowMs) this.#expect(key, digest.expiresAtMs);
         }
         from = page.next;
       }
@@ -202,6 +198,6 @@ export class ExpiredKeys implements KeyNewsListener {
   }
 
   #sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.#server.after(delayMs, resolve));
+    return new Promise((resolve) => void this.#server.after(delayMs, resolve));
   }
 }

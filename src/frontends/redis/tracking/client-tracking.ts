@@ -13,6 +13,7 @@ import type { Users } from '../../access/users.ts';
 import { nextFieldExpiryMs } from '../../values/field-expiry.ts';
 import { databases, nameIn } from '../database.ts';
 import type { ExpiredKeys } from '../pubsub/expired-keys.ts';
+import { KeyDeadlines } from '../pubsub/key-deadlines.ts';
 import {
   arrayReply,
   integerReply,
@@ -62,7 +63,7 @@ interface Server {
   readonly sessions: ReadonlySet<TrackedClient>;
   readonly access: { readonly users: Users | undefined };
   readonly expiredKeys: ExpiredKeys;
-  readonly after: (delayMs: number, callback: () => void) => void;
+  readonly after: (delayMs: number, callback: () => void) => () => void;
 }
 
 /** A client command, with its key arguments. */
@@ -82,11 +83,6 @@ interface Redirected {
 const channel = Buffer.from('redirected-keys');
 /** The maximum number of tracked keys. When it is exceeded, the oldest key is invalidated, as with Redis' `tracking-table-max-keys`. */
 const keysMax = 200_000;
-/**
- * The maximum delay of a field expiry timer. The limit keeps timers from piling up. If a hash's next field expiry is further away, the hash
- * is invalidated early.
- */
-const fieldTimerMsMax = 600_000;
 
 export class ClientTracking implements KeyNewsListener {
   readonly #server: Server;
@@ -95,9 +91,9 @@ export class ClientTracking implements KeyNewsListener {
    * The tracking table, oldest key first. For each stored key, it lists the clients that have read the key, and the key name that each
    * client used.
    */
-  readonly #readers = new Map<string, Map<TrackedClient, Buffer>>();
-  /** The time of the next scheduled invalidation for each hash that has expiring fields. */
-  readonly #fieldTimers = new Map<string, number>();
+  readonly #readers = new Map<string, Map<TrackedClient, string>>();
+  /** For each key in the tracking table, the time at which the key or one of its hash fields expires. */
+  readonly #expiries: KeyDeadlines;
   /** This node's subscription to change notifications; undefined if it is not subscribed. Resolves when the subscription is active. */
   #listening: Promise<void> | undefined;
 
@@ -106,6 +102,11 @@ export class ClientTracking implements KeyNewsListener {
 
   constructor(server: Server) {
     this.#server = server;
+    this.#expiries = new KeyDeadlines({
+      wallNow: () => server.node.wallNow(),
+      after: (delayMs, callback) => server.after(delayMs, callback),
+      onDue: (key) => this.#invalidate(key),
+    });
     server.node.messages.subscribe('nodes', channel, {
       receive: ({ content }) => {
         const { to, names } = JSON.parse(Buffer.from(content).toString()) as Redirected;
@@ -146,7 +147,7 @@ export class ClientTracking implements KeyNewsListener {
     this.size = this.#clients.size;
     this.#server.expiredKeys.follow();
     for (const [key, readers] of this.#readers) {
-      if (readers.delete(client) && readers.size === 0) this.#readers.delete(key);
+      if (readers.delete(client) && readers.size === 0) this.#untrack(key);
     }
     if (this.size > 0) return;
     this.#server.node.messages.keyNews.end(this);
@@ -205,9 +206,9 @@ export class ClientTracking implements KeyNewsListener {
 
   #note(client: TrackedClient, key: Buffer): void {
     const stored = nameOf(client.storedKeyOf(key));
-    const readers = this.#readers.get(stored) ?? new Map<TrackedClient, Buffer>();
-    // Copy the key: it is a view into the request buffer, which is valid only until the reply is sent.
-    this.#readers.set(stored, readers.set(client, Buffer.from(key)));
+    const readers = this.#readers.get(stored) ?? new Map<TrackedClient, string>();
+    // The key is a view into the request buffer. It is copied as a string, since a small `Buffer` would keep its whole 8 KiB pool alive.
+    this.#readers.set(stored, readers.set(client, key.toString('latin1')));
     const [oldest = ''] = this.#readers.keys();
     if (this.#readers.size > keysMax) this.#invalidate(oldest);
   }
@@ -215,22 +216,17 @@ export class ClientTracking implements KeyNewsListener {
   /** Schedules invalidations for the key's expiry and, if it is a hash, for the first field expiry after `readAtMs`. */
   async #expect(key: Uint8Array, readAtMs: number): Promise<void> {
     const read = await this.#server.node.get({ key });
-    const expiresAtMs = read.kind === 'found' ? read.version.expiresAtMs : 0;
-    if (expiresAtMs !== 0) this.#server.expiredKeys.expect(key, expiresAtMs);
+    // The key may have expired since the client read it.
+    const version = read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
+    const expiresAtMs = version?.expiresAtMs ?? 0;
+    if (read.kind === 'unavailable') this.#invalidateAt(nameOf(key), readAtMs);
+    else if (expiresAtMs > readAtMs) this.#invalidateAt(nameOf(key), expiresAtMs);
     const fieldMs = await nextFieldExpiryMs(this.#server.node, read, readAtMs);
     if (fieldMs !== 0) this.#invalidateAt(nameOf(key), fieldMs);
   }
 
-  #invalidateAt(key: string, wantedMs: number): void {
-    const nowMs = this.#server.node.wallNow();
-    const atMs = Math.min(wantedMs, nowMs + fieldTimerMsMax);
-    if ((this.#fieldTimers.get(key) ?? Infinity) <= atMs) return;
-    this.#fieldTimers.set(key, atMs);
-    this.#server.after(Math.max(0, atMs - nowMs), () => {
-      if (this.#fieldTimers.get(key) !== atMs) return;
-      this.#fieldTimers.delete(key);
-      this.#invalidate(key);
-    });
+  #invalidateAt(key: string, atMs: number): void {
+    if (this.#readers.has(key) && atMs < (this.#expiries.get(key) ?? Infinity)) this.#expiries.set(key, atMs);
   }
 
   async #listen(): Promise<void> {
@@ -254,6 +250,7 @@ export class ClientTracking implements KeyNewsListener {
 
   onGap(): void {
     this.#readers.clear();
+    this.#expiries.clear();
     const { users } = this.#server.access;
     for (const [client, tracked] of this.#clients) {
       if (users === undefined || client.userOf(users) !== undefined) this.#send(client, tracked, undefined);
@@ -266,13 +263,18 @@ export class ClientTracking implements KeyNewsListener {
     return users === undefined || client.userOf(users)?.mayRead(key) === true;
   }
 
+  #untrack(key: string): void {
+    this.#readers.delete(key);
+    this.#expiries.delete(key);
+  }
+
   #invalidate(key: string): void {
     const readers = this.#readers.get(key);
-    this.#readers.delete(key);
+    this.#untrack(key);
     for (const [client, name] of readers ?? []) {
       const tracked = this.#clients.get(client);
       const isTold = tracked !== undefined && this.#mayHearOf(client, Buffer.from(key, 'latin1'));
-      if (isTold) this.#send(client, tracked, [name]);
+      if (isTold) this.#send(client, tracked, [Buffer.from(name, 'latin1')]);
     }
   }
 
