@@ -31,6 +31,11 @@ export interface NodeOptions {
   readonly program?: string | undefined;
   /** The highest compatibility level that the node supports. Defaults to the highest level of this release. */
   readonly speaks?: number | undefined;
+  /**
+   * The number after which the counters of pub/sub messages and forwarded requests start; 0 by default. All nodes must use the same value.
+   * The simulator sets it just below 2^32, so that these counters wrap on the wire.
+   */
+  readonly serialStart?: number | undefined;
   /** Receives the spans of traced requests; absent if tracing is off. */
   readonly tracing?: Tracing | undefined;
   /** Receives the length of each peer's log, so that a rolled-back disk can be detected when the peer restarts. */

@@ -55,7 +55,7 @@ export interface LifePorts {
  */
 export interface Machine extends Pick<
   NodeOptions,
-  'clock' | 'random' | 'observer' | 'checksum' | 'program' | 'speaks' | 'tracing'
+  'clock' | 'random' | 'observer' | 'checksum' | 'program' | 'speaks' | 'serialStart' | 'tracing'
 > {
   /** The node's configuration. It lists only the initial members; members that joined later appear only in the cluster record. */
   readonly config: NodeConfig;

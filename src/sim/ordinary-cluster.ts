@@ -20,12 +20,15 @@ export function ordinaryCluster(
     readonly network?: SimNetwork;
     readonly config?: Partial<SharedConfig>;
     readonly store?: Partial<LogStoreOptions>;
+    /** See `ClusterOptions.isAged`. */
+    readonly isAged?: boolean;
   } = {},
 ): SimCluster {
   const { nodes = 3, network } = options;
   const { names = Array.from({ length: nodes }, (_, index) => `n${index + 1}`) } = options;
   return new SimCluster(world, {
     members: names.map(memberNamed),
+    isAged: options.isAged,
     ...(network === undefined ? {} : { network }),
     config: {
       clusterName: 'simulated',

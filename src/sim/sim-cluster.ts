@@ -34,6 +34,11 @@ export interface ClusterOptions {
   /** Each node's initial wall clock offset, and its drift in microseconds per second. A positive offset or drift puts the clock ahead. */
   readonly clockOffsetMs?: (id: NodeId) => number;
   readonly clockDriftPerMillion?: (id: NodeId) => number;
+  /**
+   * Starts the nodes' counters and monotonic clocks just below the values at which they wrap, as after months of uptime. Linked regions must
+   * use the same setting, and no node may run another release.
+   */
+  readonly isAged?: boolean | undefined;
 }
 
 /** The default polling interval of `waitUntil`. */
@@ -133,13 +138,14 @@ export class SimCluster {
   }
 
   #newMachine(id: NodeId, members: readonly Member[], joined?: ClusterRecord): SimNode {
-    const { config, openStore, clockOffsetMs, clockDriftPerMillion } = this.#options;
+    const { config, openStore, clockOffsetMs, clockDriftPerMillion, isAged } = this.#options;
     const machine = new SimNode({
       world: this.#world,
       network: this.network,
       config: { ...config, id, members },
       joined,
       openStore,
+      isAged,
       pickEarlier: (random) => this.#pickEarlier(id, random),
       clockOffsetMs: clockOffsetMs?.(id) ?? 0,
       clockDriftPerMillion: clockDriftPerMillion?.(id) ?? 0,

@@ -70,6 +70,9 @@ interface Life {
   caches?: CacheTrimmer;
 }
 
+/** Where an aged node starts: a few messages, and 16 seconds, before its 32-bit counters and its 16-bit message ticks wrap. */
+const aged = { serialStart: 2 ** 32 - 4, uptimeMs: 2 ** 32 - 16_000 };
+
 export class SimNode {
   readonly id: NodeId;
   readonly disk: SimDisk;
@@ -85,6 +88,7 @@ export class SimNode {
   readonly #openStore: OpenStore;
   readonly #pickEarlier: PickEarlier;
   readonly #random: SimRandom;
+  readonly #serialStart: number;
   #life: Life | undefined;
   #lives = 0;
   #isEarlier = false;
@@ -100,6 +104,8 @@ export class SimNode {
     readonly pickEarlier: PickEarlier;
     readonly clockOffsetMs?: number;
     readonly clockDriftPerMillion?: number;
+    /** See `ClusterOptions.isAged`. */
+    readonly isAged?: boolean | undefined;
   }) {
     const { world, config } = options;
     this.id = config.id;
@@ -110,7 +116,9 @@ export class SimNode {
     this.#openStore = options.openStore;
     this.#pickEarlier = options.pickEarlier;
     this.#random = world.random.fork(`node ${config.id}`);
+    this.#serialStart = options.isAged === true ? aged.serialStart : 0;
     this.hardware = new SimClockHardware({
+      uptimeMs: options.isAged === true ? aged.uptimeMs : 0,
       scheduler: world.scheduler,
       offsetMs: options.clockOffsetMs ?? 0,
       driftPerMillion: options.clockDriftPerMillion ?? 0,
@@ -249,6 +257,7 @@ export class SimNode {
       observer,
       checksum: crc32,
       speaks,
+      serialStart: this.#serialStart,
       placeOf: () => undefined,
       joined: this.#joined,
       claimDisk: async (opened) => opened.add(await disk.lock()),

@@ -13,7 +13,8 @@ const placesMin = 64;
 export class CallTable<Call extends { readonly sequence: number }> {
   #places: (Call | undefined)[] = emptyPlaces(placesMin);
   #count = 0;
-  #sequence = 0;
+  /** Starts just below 2^32, so that every node, real or simulated, wraps within its first few hundred calls. */
+  #sequence = 2 ** 32 - 256;
 
   /** Returns a sequence number that no in-flight call uses. To use the number, call `add` before the next `nextSequence`. */
   nextSequence(): number {

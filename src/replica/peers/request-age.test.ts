@@ -64,3 +64,10 @@ test('different peers are measured independently', () => {
   age.of('n2', asker(0)(0), 5);
   assert.equal(age.of('n3', asker(0)(0), 3_000), 0);
 });
+
+test('after a partition of a day, the drift of two clocks does not make requests look old', () => {
+  const ages = new RequestAge();
+  const dayMs = 86_400_000;
+  ages.of('n2', { incarnation: 1, sentTick: tickOf(0) }, 0);
+  assert.equal(ages.of('n2', { incarnation: 1, sentTick: tickOf(dayMs - 8_000) }, dayMs), 0);
+});

@@ -16,6 +16,8 @@ export const tickMs = 16;
 export const ageErrorMs = 2 * tickMs;
 const tickMask = 0xffff;
 const windowMs = 60_000;
+/** The greatest age that can be measured. After a longer silence, the two clocks may have drifted too far apart for the old baseline. */
+const ageMsMax = ((tickMask + 1) / 2) * tickMs;
 
 /** Converts a monotonic time to the 16-bit tick count that messages carry. */
 export function tickOf(monotonicMs: number): number {
@@ -46,7 +48,7 @@ export class RequestAge {
     const { incarnation, sentTick } = message;
     const difference = (tickOf(nowMs) - sentTick) & tickMask;
     let way = this.#ways.get(asker);
-    if (way?.incarnation !== incarnation) {
+    if (way?.incarnation !== incarnation || nowMs > way.windowEndsMs + ageMsMax) {
       const windowEndsMs = nowMs + windowMs;
       way = { incarnation, least: difference, leastBefore: difference, windowEndsMs };
       this.#ways.set(asker, way);

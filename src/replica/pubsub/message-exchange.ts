@@ -73,7 +73,7 @@ export interface MessagePeer {
 /** The state of one connection to a peer. */
 interface Sent {
   readonly incarnation: number;
-  /** The stream id, which increases with each connection, and the sequence number of the latest message sent on that stream. */
+  /** The stream id, which increases with each connection, and the sequence number of the latest message sent on that stream. Only their low 32 bits are sent. */
   stream: number;
   number: number;
   /** True if the latest request to the peer timed out. Publishers then do not wait for the peer. */
@@ -98,6 +98,7 @@ export class MessageExchange implements MessagesApi {
   readonly census: SubscriberCensus;
   readonly keyNews: KeyNews;
   readonly #valueBytesMax: number;
+  readonly #serialStart: number;
   readonly #clock: Clock;
   readonly #observer: Observer;
   readonly #peers: () => readonly MessagePeer[];
@@ -114,6 +115,8 @@ export class MessageExchange implements MessagesApi {
     readonly id: NodeId;
     readonly incarnation: number;
     readonly valueBytesMax: number;
+    /** See `NodeOptions.serialStart`. */
+    readonly serialStart?: number;
     /** Returns the lowest tombstone GC watermark of all partitions. */
     readonly floorMs: () => number;
     readonly transport: Transport;
@@ -130,6 +133,7 @@ export class MessageExchange implements MessagesApi {
     /** How long a new subscription waits for an unresponsive peer. After this time, the peer is considered down. */
     readonly confirmMsMax: number;
   }) {
+    this.#serialStart = options.serialStart ?? 0;
     this.#wasStalled = options.wasStalled;
     this.#confirmMsMax = options.confirmMsMax;
     this.#valueBytesMax = options.valueBytesMax;
@@ -234,11 +238,11 @@ export class MessageExchange implements MessagesApi {
       return answer !== undefined;
     };
     const updates = new FilterUpdates({ filter: () => this.#subscriptions.toFilter(), send });
-    const stream = (before?.stream ?? 0) + 1;
+    const stream = (before?.stream ?? this.#serialStart) + 1;
     const sent: Sent = {
       incarnation: peer.incarnation,
       stream,
-      number: 0,
+      number: this.#serialStart,
       isSilent: false,
       filter: undefined,
       updates,
@@ -276,7 +280,7 @@ export class MessageExchange implements MessagesApi {
     onEnd: (reply: ChannelReply) => void,
   ): void {
     const arrivals = this.#arrivalsFrom(from);
-    const isFilter = this.#noteFilter(from.id, message, place.number);
+    const isFilter = this.#noteFilter(from.id, message, arrivals.order.numberOf(place));
     const deliver = (): void => onEnd({ kind: 'published', deliveries: this.#deliver(message) });
     // Acknowledge a filter immediately, without waiting for earlier messages. The sender cannot confirm a subscription until then.
     if (isFilter) deliver();
@@ -308,7 +312,11 @@ export class MessageExchange implements MessagesApi {
     const known = this.#arrivals.get(id);
     if (known?.incarnation === incarnation) return known;
     if (known !== undefined) this.#giveUp(known);
-    const arrivals: Arrivals = { incarnation, order: new MessageOrder(), cancelTimer: undefined };
+    const arrivals: Arrivals = {
+      incarnation,
+      order: new MessageOrder(this.#serialStart),
+      cancelTimer: undefined,
+    };
     this.#arrivals.set(id, arrivals);
     return arrivals;
   }

@@ -4,7 +4,11 @@
  * A connection delivers frames in order, except that small frames may overtake a large frame. A message that arrives out of order is
  * therefore buffered until its predecessors arrive. A broken connection may lose messages permanently. Lost messages are skipped, at the
  * latest when the first message arrives on the next connection. Each connection has its own `stream` number.
+ *
+ * Both numbers wrap at 2^32 on the wire, and are restored to their full values here.
  */
+
+import { unwrapSerial } from '../../core/serial-number.ts';
 
 /** The position of a message in its sender's order; see `PublishRequest`. */
 export interface MessagePlace {
@@ -13,10 +17,25 @@ export interface MessagePlace {
 }
 
 export class MessageOrder<Item> {
-  #stream = 0;
-  #next = 1;
+  readonly #first: number;
+  #stream: number;
+  #next: number;
   /** The buffered out-of-order items, by sequence number. */
   readonly #held = new Map<number, Item>();
+
+  /** Streams, and the messages of each stream, are numbered from `start + 1`. */
+  constructor(start = 0) {
+    this.#stream = start;
+    this.#next = this.#first = start + 1;
+  }
+
+  /** The full sequence number of a message within its stream. */
+  numberOf({ stream, number }: MessagePlace): number {
+    return unwrapSerial(
+      number,
+      unwrapSerial(stream, this.#stream) === this.#stream ? this.#next : this.#first,
+    );
+  }
 
   /** The number of buffered out-of-order items. */
   get waiting(): number {
@@ -27,12 +46,13 @@ export class MessageOrder<Item> {
    * Accepts an item, and returns the items that can now be delivered, in order. Buffers the item if a predecessor is missing. Drops the
    * item if it is a duplicate or has already been skipped.
    */
-  take({ stream, number }: MessagePlace, item: Item): Item[] {
+  take(place: MessagePlace, item: Item): Item[] {
+    const [stream, number] = [unwrapSerial(place.stream, this.#stream), this.numberOf(place)];
     if (stream < this.#stream) return [];
     const before = stream > this.#stream ? this.giveUp() : [];
     if (stream > this.#stream) {
       this.#stream = stream;
-      this.#next = 1;
+      this.#next = this.#first;
     }
     if (number < this.#next) return before;
     this.#held.set(number, item);

@@ -23,7 +23,7 @@ interface MessagingParts {
 }
 
 export function createMessaging(
-  { config, identity, transport, store }: NodeOptions,
+  { config, identity, transport, store, serialStart = 0 }: NodeOptions,
   { clock, observer, nodeClock, health, suspicion, peers, ownersOf }: MessagingParts,
 ): { readonly messages: MessageExchange; readonly keyWatch: KeyWatch } {
   const shared = {
@@ -43,6 +43,7 @@ export function createMessaging(
   const messages = new MessageExchange({
     ...shared,
     valueBytesMax: config.valueBytesMax,
+    serialStart,
     observer,
     peers: () =>
       peers()

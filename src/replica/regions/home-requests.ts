@@ -17,6 +17,7 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import { Homes } from '../../core/ring/homes.ts';
 import { anyRegion } from '../../core/ring/prefix-homes.ts';
 import type { Regions } from '../../core/ring/regions.ts';
+import { serialValues, unwrapSerial } from '../../core/serial-number.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
 import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
@@ -90,12 +91,14 @@ export class HomeRequests implements HomeApi {
   readonly #observer: Observer;
   readonly #homes = new Homes();
   readonly #services = new Map<string, HomeService>();
-  /** The number of requests sent to each peer since this node started. */
+  /** The number of the latest request sent to each peer since this node started. Only its low 32 bits are sent. */
   readonly #sent = new Map<NodeId, number>();
+  readonly #serialStart: number;
   readonly #arrivals = new Map<NodeId, Arrivals>();
   #bytesHere = 0;
 
-  constructor(ways: RegionWays, observer: Observer) {
+  constructor(ways: RegionWays, observer: Observer, serialStart = 0) {
+    this.#serialStart = serialStart;
     this.#ways = ways;
     this.#observer = observer;
   }
@@ -144,7 +147,7 @@ export class HomeRequests implements HomeApi {
     peer: NodeId,
     { service, content, signal, timeoutMs = regionLimits.homeAnswerMsMax }: HomeRequest,
   ): Promise<HomeAnswer | 'not sent'> {
-    const number = (this.#sent.get(peer) ?? 0) + 1;
+    const number = (this.#sent.get(peer) ?? this.#serialStart) + 1;
     const end = (): void => {
       const { homeAnswerMsMax } = regionLimits;
       this.#ways.ask(peer, { kind: 'forward-end', number }, homeAnswerMsMax, () => undefined);
@@ -264,6 +267,8 @@ class Arrivals {
   readonly clients = new Map<number, ClientFarAway>();
   /** Every request up to this number has either arrived or is considered lost. */
   #upTo = 0;
+  /** The highest number so far, restored to its full value. */
+  #highest: number | undefined;
   readonly #ahead = new Set<number>();
 
   constructor(incarnation: number) {
@@ -271,7 +276,11 @@ class Arrivals {
   }
 
   /** Records the arrival of a request. Returns false if it is a duplicate, or was already considered lost. */
-  isNew(number: number): boolean {
+  isNew(lowBits: number): boolean {
+    // The sender's count may have wrapped before its first request arrived here, so the low bits can be anything, even 0.
+    const number =
+      this.#highest === undefined ? serialValues + lowBits : unwrapSerial(lowBits, this.#highest);
+    this.#highest = Math.max(this.#highest ?? 0, number);
     if (number <= this.#upTo || this.#ahead.has(number)) return false;
     this.#ahead.add(number);
     // Skip the gap once too many later requests have arrived. Otherwise a lost request would make `#ahead` grow without bound.

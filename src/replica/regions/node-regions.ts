@@ -21,7 +21,7 @@ export interface PresentParts {
 }
 
 export function regionsOf(
-  { config, identity, transport, store, onPeerLog }: NodeOptions,
+  { config, identity, transport, store, onPeerLog, serialStart }: NodeOptions,
   node: {
     readonly clock: Clock;
     readonly observer: Observer;
@@ -36,6 +36,7 @@ export function regionsOf(
     ...node,
     config,
     incarnation: identity.incarnation,
+    serialStart,
     transport,
     clockReading: () => node.nodeClock.last,
     logEntries: () => store.status().logEntries,

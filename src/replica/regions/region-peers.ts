@@ -61,6 +61,8 @@ export type RegionRequest =
 export interface RegionPeersOptions {
   readonly config: Pick<NodeConfig, 'id' | 'timing' | 'quorum'>;
   readonly incarnation: number;
+  /** See `NodeOptions.serialStart`. */
+  readonly serialStart?: number | undefined;
   readonly transport: Transport;
   readonly clock: Clock;
   readonly observer: Observer;
@@ -151,7 +153,7 @@ export class RegionPeers {
       ask: (peer: NodeId, request: ForwardRequest | ForwardEnd, timeoutMs: number, onResult: OnResult) =>
         this.#talk.ask([peer], request, timeoutMs, onResult),
     };
-    this.homeRequests = new HomeRequests(ways, options.observer);
+    this.homeRequests = new HomeRequests(ways, options.observer, options.serialStart);
   }
 
   /** Whether a peer is a node of another region. Called for every frame. */

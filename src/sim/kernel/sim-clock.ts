@@ -23,6 +23,8 @@ export class SimClockHardware {
   readonly #scheduler: Scheduler;
   #offsetMs: number;
   readonly #driftPerMillion: number;
+  /** The reading of the monotonic clock at the start of the run. */
+  readonly uptimeMs: number;
 
   constructor(options: {
     readonly scheduler: Scheduler;
@@ -30,8 +32,10 @@ export class SimClockHardware {
     readonly offsetMs?: number;
     /** Clock drift, in microseconds gained per second. */
     readonly driftPerMillion?: number;
+    readonly uptimeMs?: number;
   }) {
     this.#scheduler = options.scheduler;
+    this.uptimeMs = options.uptimeMs ?? 0;
     this.#offsetMs = options.offsetMs ?? 0;
     this.#driftPerMillion = options.driftPerMillion ?? 0;
   }
@@ -101,7 +105,7 @@ export class SimClock implements Clock {
   }
 
   monotonicNow(): number {
-    return this.#hardware.countedMicros() / 1000;
+    return this.#hardware.uptimeMs + this.#hardware.countedMicros() / 1000;
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {

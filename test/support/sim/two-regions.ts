@@ -35,19 +35,22 @@ export function playInRegions(
     seed = 7,
     nodes = 3,
     timing = {},
+    isAged = false,
     ...settings
-  }: { readonly seed?: number; readonly nodes?: number; readonly timing?: Partial<Timing> } & Pick<
-    NodeConfig,
-    'foundingLevel' | 'upgrade'
-  >,
+  }: {
+    readonly seed?: number;
+    readonly nodes?: number;
+    readonly timing?: Partial<Timing>;
+    readonly isAged?: boolean;
+  } & Pick<NodeConfig, 'foundingLevel' | 'upgrade'>,
   story: (regions: TwoRegions) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const config = { ...settings, timing: { ...defaultTiming, ...timing } };
     const named = (letter: string): string[] =>
       Array.from({ length: nodes }, (_, at) => `${letter}${at + 1}`);
-    const eu = ordinaryCluster(world, { names: named('e'), config });
-    const us = ordinaryCluster(world, { names: named('u'), config, network: eu.network });
+    const eu = ordinaryCluster(world, { names: named('e'), config, isAged });
+    const us = ordinaryCluster(world, { names: named('u'), config, isAged, network: eu.network });
     const both = [eu, us];
     const ids = both.map((cluster) => cluster.nodes.map(({ id }) => id));
     const [ofEu = [], ofUs = []] = ids;
