@@ -2,7 +2,8 @@
  * A Redis hash, with optional per-field expiry.
  *
  * Field expiries are kept in a separate sorted set, so expired fields can be counted without reading them. An expired field stays stored
- * until a write removes it. Until then, `hideExpired` hides it from commands. Exports do not call `hideExpired`, so they see all fields.
+ * until a write removes it. Until then, `hideExpired` hides it from commands. The cost of a command follows the number of unexpired fields
+ * (unexpired-fields.ts).
  *
  * If every field has an expiry, the stored record expires at the latest of those times. The store then treats the hash like any other
  * expired key. In this case the key's own expiry (`EXPIRE`) is saved inside the hash, in `HashEnd`.
@@ -15,14 +16,14 @@
  * A hash without field expiries uses format 1 if it is small, or a single tree if it is large.
  */
 
+import { assert } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
 import type { PageTree } from '../../../core/pages/page-tree.ts';
 import { bytesOf, numberText, textOf, TextReader, withLength, type BinaryText } from '../text-codec.ts';
 import type { Element, OnePiece, Positioned, ScanPart } from './collection.ts';
-import { NamedCollection, treeOf } from './named-collection.ts';
+import { NamedCollection, scanNames, treeOf } from './named-collection.ts';
 import { SortedSet } from './sorted-set.ts';
-
-type Field = readonly [name: BinaryText, value: BinaryText];
+import { UnexpiredFields, type Field } from './unexpired-fields.ts';
 
 /**
  * The expiry times (wall-clock ms) of a hash in which every field expires. `recordMs` is the latest field expiry, at which the stored
@@ -37,6 +38,12 @@ export interface HashEnd {
 export const expiringFormat = 2;
 /** Each write to a large hash deletes up to this many expired fields, plus two more for each expiry that it sets. */
 const removedPerWrite = 16;
+/** Reading all fields in stored order is several times faster per field than skipping the expired ones. It stops paying at this ratio. */
+const expiredPerVisibleMax = 4;
+/** A scan can sort up to this many visible fields in each call, instead of stepping through the expired fields between them. */
+const sortedPerScanMax = 4_096;
+/** The number of fields that an iteration reads at a time, and the least that a scan returns after sorting. */
+const batchFields = 256;
 
 export class Hash extends NamedCollection<BinaryText> {
   readonly kind = 'hash';
@@ -103,9 +110,20 @@ export class Hash extends NamedCollection<BinaryText> {
     return (this.#expiries?.size ?? 0) > this.#hidden;
   }
 
-  /** Maps each field that has an expiry to its expiry time (wall-clock ms). */
+  /** Whether this is a large hash in which the hidden fields far outnumber the visible ones. */
+  get isMostlyExpired(): boolean {
+    return this.isLong && this.#hidden > expiredPerVisibleMax * this.size;
+  }
+
+  /** Maps each visible field that has an expiry to its expiry time (wall-clock ms). */
   get expiries(): ReadonlyMap<BinaryText, number> {
-    return new Map(this.#expiries ?? []);
+    const expiries = this.#expiries;
+    return new Map(this.#hidden === 0 ? expiries : expiries?.elements.slice(this.#hidden, expiries.size));
+  }
+
+  /** Returns a hash with the same visible fields, for storing under another key. Copying it does not copy a mass of hidden fields. */
+  forCopying(): Hash {
+    return this.isMostlyExpired ? new Hash().append(this.expiringElements(0, this.size)) : this;
   }
 
   /** The earliest expiry time of a visible field; 0 if no visible field has an expiry. */
@@ -222,10 +240,12 @@ export class Hash extends NamedCollection<BinaryText> {
   }
 
   override keys(): Iterable<BinaryText> {
+    if (this.isMostlyExpired) return this.#unexpired().names();
     return this.#hidden === 0 ? super.keys() : this.#shown(super.keys(), (name) => name);
   }
 
   override [Symbol.iterator](): IterableIterator<Field> {
+    if (this.isMostlyExpired) return inBatches(this.#unexpired());
     const all = super[Symbol.iterator]();
     return this.#hidden === 0 ? all : this.#shown(all, ([name]) => name);
   }
@@ -235,10 +255,20 @@ export class Hash extends NamedCollection<BinaryText> {
     for (const item of items) if (!hidden.has(nameOf(item))) yield item;
   }
 
-  /** The fields, accessible by index. Deletes the hidden fields first, so that they do not occupy positions. */
+  /** The visible fields, accessible by index. */
   override get elements(): Positioned<Field> {
-    this.#removeHidden(Infinity);
-    return super.elements;
+    if (this.#hidden === 0) return super.elements;
+    return this.isLong ? this.#unexpired() : [...this];
+  }
+
+  #unexpired(): UnexpiredFields {
+    const [[fields], [expiring] = []] = [super.trees, this.#expiries?.trees];
+    assert(
+      fields !== undefined && expiring !== undefined,
+      'expected a hash with hidden fields to have expiries',
+    );
+    const byExpiry = this.#expiries?.elements ?? [];
+    return new UnexpiredFields({ fields, expiring, byExpiry, expired: this.#hidden });
   }
 
   /** Returns a range of `elements` with their expiries, in the form that `append` accepts. */
@@ -249,10 +279,20 @@ export class Hash extends NamedCollection<BinaryText> {
   }
 
   override scan(hash: number, count: number): ScanPart<Field> {
+    if (this.isMostlyExpired && this.size <= sortedPerScanMax) {
+      const { elements: names, next } = scanNames(this.keys(), hash, Math.max(count, batchFields));
+      super.prepare(names);
+      return { elements: names.map((name) => [name, super.get(name) ?? '']), next };
+    }
     const { elements, next } = super.scan(hash, count);
     if (this.#hidden > 0) this.#expiries?.prepare(elements.map(([name]) => name));
     return { elements: elements.filter(([name]) => !this.#isHidden(name)), next };
   }
+}
+
+function* inBatches(fields: Positioned<Field>): Generator<Field> {
+  for (let start = 0; start < fields.length; start += batchFields)
+    yield* fields.slice(start, start + batchFields);
 }
 
 function endText(end: HashEnd | undefined): BinaryText {

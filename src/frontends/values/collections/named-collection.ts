@@ -159,13 +159,19 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   }
 }
 
-function scanMap<Value>(map: Map<BinaryText, Value>, from: number, count: number): ScanPart<Named<Value>> {
-  const ordered = Array.from(map, (element) => ({ element, hash: hashOfKey(keyOfName(bytesOf(element[0]))) }))
+/** Like `NamedCollection.scan`, for names that are in no particular order. */
+export function scanNames(names: Iterable<BinaryText>, from: number, count: number): ScanPart<BinaryText> {
+  const ordered = Array.from(names, (name) => ({ name, hash: hashOfKey(keyOfName(bytesOf(name))) }))
     .filter(({ hash }) => hash >= from)
     .sort((one, other) => one.hash - other.hash);
   let end = count;
   while (end < ordered.length && ordered[end]?.hash === ordered[end - 1]?.hash) end++;
-  return { elements: ordered.slice(0, end).map(({ element }) => element), next: ordered[end]?.hash ?? 0 };
+  return { elements: ordered.slice(0, end).map(({ name }) => name), next: ordered[end]?.hash ?? 0 };
+}
+
+function scanMap<Value>(map: Map<BinaryText, Value>, from: number, count: number): ScanPart<Named<Value>> {
+  const { elements, next } = scanNames(map.keys(), from, count);
+  return { elements: elements.map((name) => [name, map.get(name) as Value]), next };
 }
 
 /** Builds a tree from unsorted entries. */

@@ -1,0 +1,130 @@
+/**
+ * The unexpired fields of a large hash, by position. No access visits the expired fields, however many are still stored.
+ *
+ * The fields without an expiry ("persistent") come first. They are those in the tree of all fields but not in the tree of expiries. Both
+ * trees are counted and have the same order, so two rank lookups tell how many persistent fields precede a position, and a binary search
+ * skips every range that has none. The fields with an expiry follow, in the order of their expiry times.
+ */
+
+import { equalBytes } from '../../../core/bytes.ts';
+import { assert, StoreError } from '../../../core/errors.ts';
+import type { PageTree } from '../../../core/pages/page-tree.ts';
+import type { Entry } from '../../../core/pages/page.ts';
+import { hashBytes, keyOfName } from '../../../core/pages/tree-keys.ts';
+import { bytesOf, textFrom, textOf, type BinaryText } from '../text-codec.ts';
+import type { Positioned } from './collection.ts';
+import type { ScoredMember } from './sorted-set.ts';
+
+export type Field = readonly [name: BinaryText, value: BinaryText];
+
+export interface HashTrees {
+  /** All stored fields. */
+  readonly fields: PageTree;
+  /** The fields that have an expiry, under the same keys as in `fields`. */
+  readonly expiring: PageTree;
+  /** The same fields in the order of their expiry times. The first `expired` of them have expired. */
+  readonly byExpiry: Positioned<ScoredMember>;
+  readonly expired: number;
+}
+
+/** A position in the tree of all fields, and the number of persistent fields before it. */
+interface Bound {
+  readonly position: number;
+  readonly persistent: number;
+}
+
+/** A range of the binary search. It keeps what it has read, for callers that pick many positions. */
+interface Span {
+  readonly from: Bound;
+  readonly to: Bound;
+  halves?: readonly [Span, Span];
+  persistent?: readonly Entry[];
+}
+
+/** A span of at most this many fields is read whole. That is a few pages, which costs about as much as dividing the span further. */
+const readWholeMax = 128;
+
+export class UnexpiredFields implements Positioned<Field> {
+  readonly length: number;
+  readonly #trees: HashTrees;
+  readonly #all: Span;
+
+  constructor(trees: HashTrees) {
+    const { fields, expiring, expired } = trees;
+    this.#trees = trees;
+    this.length = fields.length - expired;
+    const to = { position: fields.length, persistent: fields.length - expiring.length };
+    this.#all = { from: { position: 0, persistent: 0 }, to };
+  }
+
+  at(position: number): Field | undefined {
+    return this.slice(position, position + 1)[0];
+  }
+
+  slice(start: number, end: number): readonly Field[] {
+    const entries = this.#entries(start, end);
+    const values = this.#trees.fields.valuesOf(entries);
+    return entries.map(({ key }, at) => [textFrom(key, hashBytes), textOf(values[at] ?? key)]);
+  }
+
+  /** The names of all unexpired fields. Does not read long values. */
+  names(): readonly BinaryText[] {
+    return this.#entries(0, this.length).map(({ key }) => textFrom(key, hashBytes));
+  }
+
+  #entries(start: number, end: number): readonly Entry[] {
+    const { fields, byExpiry, expired } = this.#trees;
+    const { persistent } = this.#all.to;
+    const entries: Entry[] = [];
+    this.#collectPersistent(this.#all, { start, end }, entries);
+    if (end <= persistent) return entries;
+    const first = expired - persistent;
+    const expiring = byExpiry.slice(first + Math.max(start, persistent), first + end);
+    for (const entry of fields.findEach(expiring.map(([name]) => keyOfName(bytesOf(name))))) {
+      if (entry === undefined)
+        throw new StoreError('RECORD_INVALID', 'invalid hash: it has an expiry for a missing field');
+      entries.push(entry);
+    }
+    return entries;
+  }
+
+  #collectPersistent(
+    span: Span,
+    wanted: { readonly start: number; readonly end: number },
+    found: Entry[],
+  ): void {
+    const { from, to } = span;
+    const [start, end] = [Math.max(wanted.start, from.persistent), Math.min(wanted.end, to.persistent)];
+    if (start >= end) return;
+    if (to.position - from.position > readWholeMax) {
+      for (const half of (span.halves ??= this.#halvesOf(span))) this.#collectPersistent(half, wanted, found);
+      return;
+    }
+    span.persistent ??= this.#persistentIn(span);
+    found.push(...span.persistent.slice(start - from.persistent, end - from.persistent));
+  }
+
+  #halvesOf({ from, to }: Span): readonly [Span, Span] {
+    const { fields, expiring } = this.#trees;
+    const position = Math.floor((from.position + to.position) / 2);
+    const entry = fields.at(position);
+    assert(entry !== undefined, 'expected a span to lie within the tree');
+    const middle = { position, persistent: position - expiring.rankOf(entry.key) };
+    return [
+      { from, to: middle },
+      { from: middle, to },
+    ];
+  }
+
+  #persistentIn({ from, to }: Span): readonly Entry[] {
+    const { fields, expiring } = this.#trees;
+    const others = expiring.slice(from.position - from.persistent, to.position - to.persistent);
+    let next = 0;
+    return fields.slice(from.position, to.position).filter(({ key }) => {
+      const other = others[next];
+      const expires = other !== undefined && equalBytes(other.key, key);
+      if (expires) next++;
+      return !expires;
+    });
+  }
+}
