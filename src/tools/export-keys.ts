@@ -14,6 +14,7 @@ import { CommandFailure } from '../program/command-failure.ts';
 import { describeRefusal, foreignReply, parseReply } from '../program/api-client/reply-fields.ts';
 import type { LongTask } from './long-task.ts';
 import { forEachAtOnce, KeyRefused, type Answer, type RetryingClient } from './retrying-client.ts';
+import { UnexpiredParts, type ExportedPart } from './unexpired-parts.ts';
 import type { KeyVersion } from './version-writer.ts';
 
 /** The `Accept` header. It requests collections in their stored encoding; other values are always returned as stored. */
@@ -22,13 +23,6 @@ const unnamedType = 'application/octet-stream';
 const itemsRange = /^items \d+-(\d+)\/(\d+)$/;
 /** The cursor of the first page. */
 export const firstCursor = '0'.repeat(16);
-
-/** A key with its value, or a part of a large collection. */
-export interface ExportedPart extends KeyVersion {
-  readonly value: Uint8Array;
-  /** Whether this is the last or only part of the value. */
-  readonly isLast: boolean;
-}
 
 export interface ExportOptions {
   readonly client: RetryingClient;
@@ -133,6 +127,7 @@ async function writeKey(
 ): Promise<boolean> {
   for (let tries = 0; tries < triesMax; tries++) {
     let tag: string | undefined;
+    const parts = new UnexpiredParts();
     for (let first = 0; ;) {
       const read = await readPart(client, key, { first, tag });
       if (read.status === 404 && first === 0) return false;
@@ -142,13 +137,22 @@ async function writeKey(
         throw new KeyRefused(describeRefusal(read.status, read.body));
       const [, last, size] = itemsRange.exec(read.headers['content-range'] ?? '') ?? [];
       const isLast = last === undefined || Number(last) + 1 === Number(size);
-      await write({ ...partOf(key, read), first, isLast });
-      if (isLast) return true;
+      for (const part of parts.take({ ...partOf(key, read), first, isLast }, timeOf(read))) await write(part);
+      if (isLast) return parts.hasContent;
       first = Number(last) + 1;
       tag = read.headers.etag;
     }
   }
   throw new KeyRefused('the collection kept changing while it was being read in parts');
+}
+
+/**
+ * The current time, for deciding which hash fields have expired. It is capped by the node's `Date` header, which has whole seconds, so that
+ * a fast clock on this machine cannot remove live fields.
+ */
+function timeOf({ headers }: Answer): number {
+  const nodeMs = Date.parse(headers.date ?? '');
+  return Number.isNaN(nodeMs) ? Date.now() : Math.min(Date.now(), nodeMs + 1_000);
 }
 
 /** Reads the whole value, or the part of a large collection that starts at element `first`. */

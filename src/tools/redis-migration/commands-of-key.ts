@@ -16,7 +16,7 @@ import {
 } from '../../frontends/values/streams/stream-content.ts';
 import { leastId, textOfId } from '../../frontends/values/streams/stream-id.ts';
 import type { BinaryText } from '../../frontends/values/text-codec.ts';
-import type { ExportedPart } from '../export-keys.ts';
+import type { ExportedPart } from '../unexpired-parts.ts';
 import { fieldWords, groupedByExpiry } from './field-words.ts';
 import { bytesOfCommand, type Word } from './resp.ts';
 
@@ -77,6 +77,9 @@ function librariesIn({ value, contentType = '' }: ExportedPart): Buffer {
   return Buffer.concat(codes.map((code) => bytesOfCommand(['FUNCTION', 'LOAD', 'REPLACE', code])));
 }
 
+/** The latest expiry that Redis accepts for a hash field. */
+const fieldExpiryMsMax = 2 ** 46 - 1;
+
 function elementsOf(
   key: Uint8Array,
   collection: Exclude<Collection, { readonly kind: 'stream' }>,
@@ -86,7 +89,12 @@ function elementsOf(
   for (let start = 0; start < entries.length; start += entriesAtOnce)
     commands.push([command, key, ...entries.slice(start, start + entriesAtOnce).flat()]);
   for (const [atMs, names] of groupedByExpiry(collection.kind === 'hash' ? collection.expiries : []))
-    commands.push(['HPEXPIREAT', key, String(atMs), ...fieldWords(names.map(wordOf))]);
+    commands.push([
+      'HPEXPIREAT',
+      key,
+      String(Math.min(atMs, fieldExpiryMsMax)),
+      ...fieldWords(names.map(wordOf)),
+    ]);
   return commands;
 }
 

@@ -9,7 +9,8 @@ import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { dumpOf } from '../../frontends/redis/keys/dumped-value.ts';
 import { Hash } from '../../frontends/values/collections/hash.ts';
-import { exportKeys, type ExportedPart } from '../export-keys.ts';
+import { exportKeys } from '../export-keys.ts';
+import type { ExportedPart } from '../unexpired-parts.ts';
 import { entriesOfLines, importKeys } from '../import-keys.ts';
 import { lineOf } from '../json-line.ts';
 import { LongTask } from '../long-task.ts';
@@ -113,3 +114,31 @@ test('below compatibility level 5 the import of such a hash is refused', async (
   assert.match((await load(snapshotWith(3))).join(), /need compatibility level 5/);
   assert.equal(await ask('EXISTS k'), 0);
 });
+
+for (const [size, kept] of [
+  [3, 1],
+  [900, 1],
+  [900, 500],
+] as const) {
+  test(`an export of a hash of ${size} fields has only the ${kept} that have not expired, and can be imported`, async (t) => {
+    const [first, byLines, byCommands] = [await start(t), await start(t), await start(t)];
+    const fields = (name: string, count: number): string =>
+      `FIELDS ${count} ${Array.from({ length: count }, (_, at) => `${name}${at} ${name.repeat(200)}`).join(' ')}`;
+    // The fields expire by the real clock, which the exporter reads.
+    first.node.wallMs = 1_000_000;
+    assert.equal(await first.ask(`HSETEX k PXAT ${late} ${fields('kept', kept)}`), 1);
+    assert.equal(await first.ask(`HSETEX k PXAT 2000000 ${fields('secret', size - kept)}`), 1);
+    assert.equal(await first.ask(`HSETEX gone PXAT 2000000 ${fields('secret', size)}`), 1);
+    assert.equal(await first.ask(`PEXPIREAT k ${keyMs}`), 1);
+    const writer = new CommandWriter();
+    const [lines, commands] = [await first.save(lineOf), await first.save((part) => writer.commandsOf(part))];
+    for (const [store, file] of [
+      [byLines, lines],
+      [byCommands, commands],
+    ] as const) {
+      assert.ok(!file.includes('secret') && !file.includes('gone'));
+      assert.deepEqual(await store.load(file), []);
+      assert.deepEqual([await store.ask('HLEN k'), await store.ask('PEXPIRETIME k')], [kept, keyMs]);
+    }
+  });
+}

@@ -1,0 +1,48 @@
+/** Removes expired hash fields from an export. A node returns a hash as it is stored, which includes expired fields until a write removes them. */
+
+import {
+  decodeCollection,
+  encodeCollection,
+  isExpiringHash,
+  kinds,
+} from '../frontends/values/collection-codec.ts';
+import type { KeyVersion } from './version-writer.ts';
+
+/** A key with its value, or a part of a large collection. */
+export interface ExportedPart extends KeyVersion {
+  readonly value: Uint8Array;
+  /** Whether this is the last or only part of the value. */
+  readonly isLast: boolean;
+}
+
+/** Filters the parts of one version of a key, which must be passed in order. Values other than hashes pass through unchanged. */
+export class UnexpiredParts {
+  /** Whether any part has been returned. False after the last part means that all fields have expired. */
+  hasContent = false;
+  /** The number of fields removed from earlier parts. */
+  #removed = 0;
+  /** The latest part that has fields. It is held back because it becomes the last part if all later fields have expired. */
+  #held: ExportedPart | undefined;
+
+  /** Takes the next part, and returns the parts that are ready to be written. Fields that expired by `nowMs` are left out. */
+  take(part: ExportedPart, nowMs: number): readonly ExportedPart[] {
+    const isHash = kinds.get(part.contentType ?? '') === 'hash';
+    const shown = isHash ? this.#withoutExpired(part, nowMs) : part;
+    const ready = [this.#held, shown].filter((each) => each !== undefined);
+    this.#held = isHash && !part.isLast ? ready.pop() : undefined;
+    this.hasContent ||= ready.length > 0;
+    return ready.map((each, at) => ({ ...each, isLast: part.isLast && at === ready.length - 1 }));
+  }
+
+  #withoutExpired(part: ExportedPart, nowMs: number): ExportedPart | undefined {
+    const { value, contentType = '' } = part;
+    const first = (part.first ?? 0) - this.#removed;
+    const hash = isExpiringHash({ value, contentType })
+      ? decodeCollection({ value, contentType }, Infinity)
+      : undefined;
+    if (hash?.kind !== 'hash') return { ...part, first };
+    const stored = hash.size;
+    this.#removed += stored - hash.hideExpired(nowMs).size;
+    return hash.size === 0 ? undefined : { ...part, ...encodeCollection(hash, Infinity), first };
+  }
+}
