@@ -13,6 +13,8 @@ export interface FieldSyntax {
   readonly choices?: readonly (readonly string[])[];
   /** Whether each field is followed by its value. */
   readonly hasValues?: boolean;
+  /** Whether the command is one of the `HEXPIRE` family, for which Redis 7.4 words its errors differently. */
+  readonly isExpire?: boolean;
 }
 
 export interface FieldArguments {
@@ -25,7 +27,7 @@ export interface FieldArguments {
 /** Parses the fields and options, or throws `CommandError`. As in Redis 8.4, options may come before or after the fields. */
 export function fieldArgumentsOf(
   words: Words,
-  { from = 2, choices = [], hasValues = false }: FieldSyntax = {},
+  { from = 2, choices = [], hasValues = false, isExpire = false }: FieldSyntax = {},
 ): FieldArguments {
   const options = new Map<string, Buffer | undefined>();
   const step = hasValues ? 2 : 1;
@@ -35,14 +37,15 @@ export function fieldArgumentsOf(
     const choice = choices.find((names) => names.includes(option));
     if (option === 'fields' && listed === undefined) {
       const count = Number(integerIn(words[++at]) ?? 0);
+      if (count < 1 && isExpire) throw new CommandError('ERR Parameter `numFields` should be greater than 0');
       if (count < 1) throw new CommandError('ERR Number of fields must be a positive integer');
       listed = words.slice(at + 1, (at += count * step) + 1);
       if (listed.length < count * step) throw wrongCount();
-    } else if (choice !== undefined) {
+    } else if (choice !== undefined && !(isExpire && options.size > 0)) {
       if (choice.some((name) => options.has(name)))
         throw new CommandError(`ERR Only one of ${choice.join(', ').toUpperCase()} can be specified`);
       options.set(option, isExpiryOption(option) ? words[++at] : undefined);
-    } else if (choices.length > 0)
+    } else if (choices.length > 0 && !isExpire)
       throw new CommandError(`ERR unknown argument: ${quotedOf(words[at], 128)}`, 'latin1');
     else throw listed === undefined ? missingFields() : wrongCount();
   }

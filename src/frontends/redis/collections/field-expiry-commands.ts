@@ -87,7 +87,11 @@ function expiryQuery(
 }
 
 function expire(cell: KeyCell, words: Words, option: ExpiryOption): Reply {
-  const { names, options } = fieldArgumentsOf(words, { from: 3, choices: [['nx', 'xx', 'gt', 'lt']] });
+  const { names, options } = fieldArgumentsOf(words, {
+    from: 3,
+    choices: [['nx', 'xx', 'gt', 'lt']],
+    isExpire: true,
+  });
   const atMs = instantFor(cell, words, option, words[2]);
   const expiry = newExpiryOf(cell, atMs);
   const hash = fieldsFor(cell, names);

@@ -114,7 +114,7 @@ HEXPIRE kept -1 FIELDS 1 plums
 HEXPIRE kept 10 FIELDS 2 plums
     -ERR The `numfields` parameter must match the number of arguments
 HEXPIRE kept 10 NX XX FIELDS 1 plums
-    -ERR Only one of NX, XX, GT, LT can be specified
+    -ERR Mandatory argument FIELDS is missing or not at the right position
 HTTL kept FIELDS 0 plums
     -ERR Number of fields must be a positive integer
 HGETEX kept KEEPTTL FIELDS 1 plums
