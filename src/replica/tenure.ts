@@ -26,6 +26,7 @@ import type { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
 import { PromiseSweep } from './consensus/promise-sweep.ts';
 import { BlockingKeys } from './floor/blocking-keys.ts';
+import { expiryHorizonMs } from './floor/expiry-horizon.ts';
 import { StabilityFloor } from './floor/stability-floor.ts';
 import type { ClosedTimestamp } from './floor/floor-promise.ts';
 import { AntiEntropy } from './repair/anti-entropy.ts';
@@ -153,6 +154,7 @@ export class Tenure {
     this.placement = placement;
     this.removed = removed;
     store.followLevel(placement.level);
+    store.followExpiryHorizon(() => expiryHorizonMs({ nodeClock, placement, config }));
     const vouching = (this.vouching = new Vouching({
       ...lasting,
       config,

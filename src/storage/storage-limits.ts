@@ -79,6 +79,10 @@ export const storageLimits = {
   compactionBytesPerSecondDefault: 32 * mebibyte,
   /** The default amount of garbage that may accumulate in the log before compaction starts, as a multiple of the segment size. */
   compactionDeadSegmentsDefault: 4,
+  /** The interval between scans of the index for expired values. It is short compared with the time for which these values are kept anyway. */
+  expiredScanMs: 30_000,
+  /** The assumed size of the log entry of a stub (core/record/expired-stub.ts): the headers, a short key and a node id. */
+  stubEntryBytesUsual: 96,
   /** The number of index slots that compaction scans for live entries per event-loop tick. That takes half a millisecond. */
   compactionSlotsSeenPerTurn: 16_384,
   /**

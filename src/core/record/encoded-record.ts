@@ -25,5 +25,10 @@ export function tokenOfEncoded(bytes: Uint8Array, start: number, end: number): T
 export function isEncodedDeleteOrExpiry(bytes: Uint8Array, start: number): boolean {
   const keyLength = readUint16(bytes, start + 6);
   const flags = bytes[start + recordKeyOffset + keyLength + 22] ?? 0;
-  return (flags & tombstoneFlag) !== 0 || readUint48(bytes, start + recordExpiryOffset(keyLength)) !== 0;
+  return (flags & tombstoneFlag) !== 0 || expiryOfEncoded(bytes, start) !== 0;
+}
+
+/** The expiry time of the encoded record at `start`; 0 if it has none. The record must already have been verified. */
+export function expiryOfEncoded(bytes: Uint8Array, start: number): number {
+  return readUint48(bytes, start + recordExpiryOffset(readUint16(bytes, start + 6)));
 }

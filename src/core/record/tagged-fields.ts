@@ -9,6 +9,7 @@
  *   1    written          u48 wall milliseconds · u16 counter
  *   2    valueWritten     the same
  *   3    lastTransaction  the same
+ *   128  stub             four bytes that preserve the version's checksum (expired-stub.ts); from level 6, also in non-consensus versions
  *
  * A reader skips tags that it doesn't know, so a later release can add a field that earlier releases may ignore. A field that is not safe
  * to ignore requires a new compatibility level.
@@ -35,18 +36,21 @@ export interface TaggedFields {
 
 /** The field names in tag order, starting at tag 1. */
 const names = ['written', 'valueWritten', 'lastTransaction'] as const;
-const headBytes = 3;
+/** The size of a field's tag and length. */
+export const taggedHeadBytes = 3;
+/** The tag that marks a stub: an expired version whose value was dropped. */
+export const stubTag = 128;
 const timeBytes = 8;
 
 /** The maximum size of the fields that this release writes. */
-export const taggedBytesMax = names.length * (headBytes + timeBytes);
+export const taggedBytesMax = names.length * (taggedHeadBytes + timeBytes);
 
 export function taggedBytes({ written, valueWritten, lastTransaction }: TaggedFields): number {
   const count =
     Number(written !== undefined) +
     Number(valueWritten !== undefined) +
     Number(lastTransaction !== undefined);
-  return count * (headBytes + timeBytes);
+  return count * (taggedHeadBytes + timeBytes);
 }
 
 export function writeTagged(fields: TaggedFields, target: Uint8Array, start: number): void {
@@ -56,9 +60,9 @@ export function writeTagged(fields: TaggedFields, target: Uint8Array, start: num
     if (time === undefined) continue;
     target[at] = index + 1;
     writeUint16(target, at + 1, timeBytes);
-    writeUint48(target, at + headBytes, time.wallMs);
-    writeUint16(target, at + headBytes + 6, time.counter);
-    at += headBytes + timeBytes;
+    writeUint48(target, at + taggedHeadBytes, time.wallMs);
+    writeUint16(target, at + taggedHeadBytes + 6, time.counter);
+    at += taggedHeadBytes + timeBytes;
   }
 }
 
@@ -66,7 +70,7 @@ export function writeTagged(fields: TaggedFields, target: Uint8Array, start: num
 export function readTagged(source: Uint8Array, start: number, end: number): TaggedFields {
   const fields: { -readonly [Name in keyof TaggedFields]: HlcTime } = {};
   for (let at = start; at < end;) {
-    const content = at + headBytes;
+    const content = at + taggedHeadBytes;
     const next = content > end ? content : content + readUint16(source, at + 1);
     const name = names[(source[at] ?? 0) - 1];
     if (next > end || (name !== undefined && next - content !== timeBytes))
@@ -76,4 +80,12 @@ export function readTagged(source: Uint8Array, start: number, end: number): Tagg
     at = next;
   }
   return fields;
+}
+
+/** Whether one of the fields from `start` to `end` (exclusive) has this tag. `readTagged` must have validated the fields. */
+export function hasTag(source: Uint8Array, start: number, end: number, tag: number): boolean {
+  for (let at = start; at < end; at += taggedHeadBytes + readUint16(source, at + 1)) {
+    if (source[at] === tag) return true;
+  }
+  return false;
 }

@@ -48,7 +48,7 @@ export function plainRecordOf(record: StoredRecord, nowMs: number, checksum: Che
   if (!holdsSiblings(record)) return record;
   const { key, version } = record;
   const { dot, value, contentType, expiresAtMs } = shownVersion(version, nowMs);
-  const isGone = contentType === siblingsType;
+  const isGone = contentType === siblingsType || record.isStub;
   const content = isGone ? { tombstone: true } : { value, contentType, expiresAtMs };
   return encodeRecord({ key, dot, ...content }, checksum);
 }
@@ -65,7 +65,8 @@ export function siblingsOf(record: StoredRecord): SiblingState {
   const { dot, contentType, value, expiresAtMs, tombstone } = record.version;
   const decoded = contentType === siblingsType ? decodeSiblings(value) : undefined;
   if (decoded === undefined) {
-    return { siblings: tombstone ? [] : [{ dot, contentType, expiresAtMs, value }], seen: seenPlain(dot) };
+    const hasNoValue = tombstone || record.isStub;
+    return { siblings: hasNoValue ? [] : [{ dot, contentType, expiresAtMs, value }], seen: seenPlain(dot) };
   }
   const { siblings, seen, isWrite, after } = decoded;
   if (!isWrite) return { siblings, seen };

@@ -3,7 +3,9 @@ import { test } from 'node:test';
 
 import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { countReads } from '../../../test/support/storage/store-listing.ts';
+import { defaultTiming } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
+import { exactTime } from '../../core/time-bounds.ts';
 import { StoreError } from '../../core/errors.ts';
 import { NewPages, versionName } from '../../core/pages/page-name.ts';
 import { noPages, pageLimits, PageTree } from '../../core/pages/page-tree.ts';
@@ -81,7 +83,8 @@ function sweepOf(
   };
   const nodeContext = {
     clock,
-    config: { timing: { requestTimeoutMs: 100 } },
+    nodeClock: { timeBounds: () => exactTime(0) },
+    config: { timing: { ...defaultTiming, requestTimeoutMs: 100 } },
     observer: silentObserver,
     placement: { partitions: 16 },
     replica,

@@ -1,6 +1,6 @@
 /**
  * Garbage collection of B+tree pages. A tree's dead (unreferenced) pages are deleted once there is about one dead page for every two live
- * pages, or once the tree's key is overwritten with a different value.
+ * pages, or once the tree's key is overwritten with a different value or has long expired.
  *
  * A replica can't determine the dead pages from its local version alone. Paxos may never choose that version, and the next version would
  * then be built on the previous version's pages. So the sweep first commits the newest version again in a new Paxos round. Once this node
@@ -11,6 +11,7 @@
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { isExpiredBy } from '../../core/record/expired-stub.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { tokenOfTree, treeName, type TreeName } from '../../core/pages/tree-name.ts';
 import { decodeTreeValue, pagesOf } from '../../core/pages/tree-value.ts';
@@ -19,6 +20,7 @@ import type { HeldTree } from '../../storage/pages/page-store.ts';
 import type { Store } from '../../storage/store.ts';
 import { nextTurn, sleep } from '../../ports/clock.ts';
 import { BackgroundTask } from '../background-task.ts';
+import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { WholeTrees } from './whole-trees.ts';
@@ -39,8 +41,9 @@ const treesPerTurn = 64;
  * - `next-sweep`: in the next sweep.
  * - `changed`: after the tree has changed.
  * - `floor-raised`: after the tree has changed, or its partition's floor (the tombstone GC watermark) has advanced.
+ * - an expiry time: after the tree has changed, or the expiry horizon has passed that time. 0 means `changed`.
  */
-type NextVisit = 'next-sweep' | 'changed' | 'floor-raised';
+type NextVisit = 'next-sweep' | 'changed' | 'floor-raised' | { readonly expiresAtMs: number };
 
 /** A tree that needs no visit while its state stays the same. */
 interface SettledTree {
@@ -49,6 +52,8 @@ interface SettledTree {
    * The partition's tombstone GC watermark at the last visit; undefined if the tree need not be visited again when the watermark changes.
    */
   readonly floorMs: number | undefined;
+  /** The tree must be visited again once the expiry horizon has passed this time; 0 if it need not. */
+  readonly expiresAtMs: number;
 }
 
 /** Sorts after all actor ids, so a version id (dot) with this actor is later than any version with the same timestamp. */
@@ -96,6 +101,7 @@ export class PageSweep {
   async sweep(signal: AbortSignal): Promise<number> {
     const { clock, placement } = this.#nodeContext;
     const settled = new Map<TreeName, SettledTree>();
+    const horizonMs = expiryHorizonMs(this.#nodeContext);
     for (const [number, held] of this.#store.pages.held().entries()) {
       if (number % treesPerTurn === treesPerTurn - 1) await nextTurn(clock);
       if (signal.aborted) return 0;
@@ -104,13 +110,18 @@ export class PageSweep {
       const state = `${pages} ${damaged}${this.#store.pages.keyState(tree)}`;
       const floorMs = this.#store.floorOf(partitionOf(tokenOfTree(tree), placement.partitions));
       const known = this.#settled.get(tree);
-      if (known?.state === state && (known.floorMs ?? floorMs) === floorMs) {
+      if (
+        known?.state === state &&
+        (known.floorMs ?? floorMs) === floorMs &&
+        !isExpiredBy(known, horizonMs)
+      ) {
         settled.set(tree, known);
         continue;
       }
       const next = await this.#sweepTree(held, signal);
-      if (next !== 'next-sweep')
-        settled.set(tree, { state, floorMs: next === 'changed' ? undefined : floorMs });
+      if (next === 'next-sweep') continue;
+      const expiresAtMs = typeof next === 'object' ? next.expiresAtMs : 0;
+      settled.set(tree, { state, floorMs: next === 'floor-raised' ? floorMs : undefined, expiresAtMs });
     }
     this.#settled = settled;
     return lookMs;
@@ -135,10 +146,12 @@ export class PageSweep {
     }
     // A transaction's write intent may need the pages of both the old and the new version. Intents are resolved quickly, so retry later.
     if (!this.#vouchesFor(partition) || records.some(({ isIntent }) => isIntent)) return 'next-sweep';
-    if (root !== undefined) {
+    // The round below replaces a long-expired tree with a tombstone, which releases all its pages.
+    if (root !== undefined && !this.#isAbandoned(root, partition)) {
       const isWhole = damaged === 0 || (await this.#trees.mend(root));
       const live = pagesOf(decodeTreeValue(root.version.value));
-      if (pages <= live * (1 + deadShareMax) + deadMin) return isWhole ? 'changed' : 'next-sweep';
+      if (pages <= live * (1 + deadShareMax) + deadMin)
+        return isWhole ? { expiresAtMs: root.expiresAtMs } : 'next-sweep';
     }
     const [record, ...others] = records;
     // If several keys share the token, their dead pages are not collected. Such collisions are very rare.
@@ -156,6 +169,17 @@ export class PageSweep {
     const forgotten = await this.#store.pages.forget(tree, { live, until });
     observer.count('pages.forgotten', forgotten);
     return forgotten > 0 ? 'next-sweep' : 'floor-raised';
+  }
+
+  /**
+   * Whether a tree expired long ago, and the tombstone floor is late in purging it. While the floor advances, it purges expired trees without
+   * the cost of a Paxos round.
+   */
+  #isAbandoned(root: StoredRecord, partition: number): boolean {
+    const { config, homes } = this.#nodeContext;
+    const horizonMs = expiryHorizonMs(this.#nodeContext);
+    const isFloorLate = this.#store.floorOf(partition) < horizonMs - 2 * config.timing.floorMs;
+    return isFloorLate && isExpiredBy(root, horizonMs) && homes?.isAgreedHere(root) !== false;
   }
 
   /**

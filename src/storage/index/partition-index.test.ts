@@ -168,7 +168,7 @@ function applyCommand(index: PartitionIndex, model: SortedModel, command: Comman
       const change = changeOf(command.kind, command.number);
       if (command.kind === 'replace') index.replace(slot, { ...held, ...change });
       else if (command.kind === 'relocate') {
-        index.relocate(slot, { segmentOrdinal: command.number, offset: command.number });
+        index.relocate(slot, { segmentOrdinal: command.number, offset: command.number, length: held.length });
       } else if (command.kind === 'damage') index.markDamaged(slot);
       else index.removeAt(slot);
       if (command.kind === 'remove') model.entries.splice(position, 1);

@@ -212,9 +212,11 @@ export class PartitionIndex {
     this.#blocks?.note(this.#words, slot);
   }
 
-  /** Changes only the location of an entry, after compaction has moved it. */
-  relocate(slot: number, location: { readonly segmentOrdinal: number; readonly offset: number }): void {
+  /** Changes only the location of an entry, after compaction has moved it. An entry that has become a stub is shorter than before. */
+  relocate(slot: number, location: Pick<SlotEntry, 'segmentOrdinal' | 'offset' | 'length'>): void {
     const at = this.#occupied(slot);
+    assert(location.length <= this.lengthAt(slot), 'expected compaction not to enlarge an entry');
+    this.#words[at + 7] = (this.#word(at + 7) & ~entryBytesMax) | location.length;
     this.#words[at + 5] = (location.segmentOrdinal << 16) | (this.#word(at + 5) & 0xffff);
     this.#words[at + 6] = location.offset;
   }

@@ -195,6 +195,16 @@ export function writeEntryHead(
   return offset + entryHeaderBytes + head.spaceName.length;
 }
 
+/** Builds an entry with the kind and key space of another entry, whose bytes up to its payload are `head`. */
+export function withPayload(head: Uint8Array, payload: Uint8Array, checksum: Checksum): Uint8Array {
+  const bytes = new Uint8Array(head.length + payload.length);
+  bytes.set(head);
+  bytes.set(payload, head.length);
+  writeUint32(bytes, 0, bytes.length);
+  writeUint32(bytes, 4, checksum(bytes, 0, 8, bytes.length));
+  return bytes;
+}
+
 /** Encodes the payload of a drop entry. */
 export function encodeDrop(drop: Drop): Uint8Array {
   const { key, dot } = drop;

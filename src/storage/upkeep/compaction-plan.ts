@@ -22,6 +22,8 @@ export interface CompactionCandidate {
   /** Length of the file. */
   readonly bytes: number;
   readonly liveBytes: number;
+  /** An estimate of the live bytes that compaction frees by dropping expired values (expired-values.ts). Defaults to 0. */
+  readonly expiredBytes?: number;
   readonly dropBytes: number;
   /** Bytes of forgotten entries. */
   readonly collectedBytes: number;
@@ -94,9 +96,12 @@ export function planForRoom(
   roomBytes: number,
 ): CompactionRun | undefined {
   const limits = { segmentBytesMax: roomBytes, keptShareMax: keptShareOfFullMax };
-  // Prefer runs that copy little, because no space is freed until the copy is complete.
+  const whole = segments.map((segment) => ({ ...segment, expiredBytes: 0 }));
+  // Prefer runs that copy little, because no space is freed until the copy is complete. A run that relies on the estimate of expired bytes
+  // comes last, because its output may turn out not to fit.
   return (
-    sparsestRun(segments, { ...limits, weight: keptWeight }) ??
+    sparsestRun(whole, { ...limits, weight: keptWeight }) ??
+    sparsestRun(whole, { ...limits, weight: 0 }) ??
     sparsestRun(segments, { ...limits, weight: 0 })
   );
 }
@@ -112,7 +117,7 @@ export function compactionShare(
 ): number {
   const { maintenanceShare: least, maintenanceShareMax: most } = storageLimits;
   let usualBytes = Math.max(1, deadBytesMin);
-  for (const { liveBytes } of segments) usualBytes += liveBytes;
+  for (const segment of segments) usualBytes += neededBytes(segment);
   const behind = (deadBytes(segments) / usualBytes - 1.5) / 1.5;
   return Math.min(most, Math.max(least, least + behind * (most - least)));
 }
@@ -134,17 +139,21 @@ function sparsestRun(
     cleanSequence = Math.min(cleanSequence, before?.cleanSequence ?? cleanSequence);
     let bytes = 0;
     let kept = overheadBytes;
+    let expired = 0;
     for (let to = from; to < segments.length; to++) {
       const segment = segments[to];
       if (segment?.isEligible !== true) break;
       const keepsCollected = segment.endSequence > cleanSequence;
       const keptOfOne =
-        segment.liveBytes +
+        neededBytes(segment) +
         (keepsDrops ? segment.dropBytes : 0) +
         (keepsCollected ? segment.collectedBytes : 0);
       bytes += segment.bytes;
       kept += keptOfOne;
       if (keptOfOne > segment.bytes * keptOfOneMax || kept > segmentBytesMax) break;
+      // The estimate of expired bytes may be too high, so it must not let several segments exceed the size limit together.
+      expired += segment.liveBytes - neededBytes(segment);
+      if (to > from && kept + expired > segmentBytesMax) break;
       const gain = bytes - kept - weight * kept;
       if (kept < bytes * limits.keptShareMax && gain > bestGain) {
         best = { from, to, keepsDrops, cleanSequence };
@@ -157,8 +166,13 @@ function sparsestRun(
 
 function deadBytes(segments: readonly CompactionCandidate[]): number {
   let dead = 0;
-  for (const { bytes, liveBytes, isEligible } of segments) if (isEligible) dead += bytes - liveBytes;
+  for (const segment of segments) if (segment.isEligible) dead += segment.bytes - neededBytes(segment);
   return dead;
+}
+
+/** The live bytes that a compaction of the segment is expected to copy. */
+function neededBytes({ liveBytes, expiredBytes = 0 }: CompactionCandidate): number {
+  return liveBytes - expiredBytes;
 }
 
 function smallRun(segments: readonly CompactionCandidate[], bytesMax: number): CompactionRun | undefined {

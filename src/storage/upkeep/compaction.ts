@@ -5,8 +5,9 @@
  * removes a key from this store only, such as a delivered hint. A "sequence" is a log sequence number: the count of entries appended before
  * a given point.
  *
- * Compaction copies the live entries (those that the index points to) byte for byte. It also keeps drops and forgotten entries for as long as
- * an older segment may hold the versions that those entries removed. Otherwise a replay would resurrect those versions.
+ * Compaction copies the live entries (those that the index points to) byte for byte, except that it replaces long-expired versions
+ * with stubs (core/record/expired-stub.ts). It also keeps drops and forgotten entries for as long as an
+ * older segment may hold the versions that those entries removed. Otherwise a replay would resurrect those versions.
  *
  * The log is fsynced before the output is renamed into place, so that a newer version is durable before the entry that it replaces
  * disappears. Only then is the index updated, in batches, to point to the output. Entries that were superseded in the meantime are skipped.
@@ -17,7 +18,12 @@
 import type { Checksum } from '../../core/crc32.ts';
 import { assert } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
-import { isEncodedDeleteOrExpiry, tokenOfEncoded } from '../../core/record/encoded-record.ts';
+import {
+  expiryOfEncoded,
+  isEncodedDeleteOrExpiry,
+  tokenOfEncoded,
+} from '../../core/record/encoded-record.ts';
+import { isExpiredBy, stubOf } from '../../core/record/expired-stub.ts';
 import { decodeRecord } from '../../core/record/record.ts';
 import { tokenOf, type Token } from '../../core/ring/token.ts';
 import { nextTurn, sleep, type Clock } from '../../ports/clock.ts';
@@ -29,7 +35,7 @@ import { isCollectable } from '../../core/stability.ts';
 import { liveOffsets } from './live-offsets.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import { segmentParts, segmentPartsAt, type SegmentPart } from '../log/segment-entries.ts';
-import { decodeDrop, recordKind, type EntryView } from '../log/segment-format.ts';
+import { decodeDrop, recordKind, withPayload, type EntryView } from '../log/segment-format.ts';
 import { logDirectory, segmentPath } from '../log/segment-name.ts';
 import { Segment } from '../log/segment.ts';
 import type { StabilityFloors } from '../floors/stability-floors.ts';
@@ -50,6 +56,8 @@ export interface CompactionOptions {
   /** The segments to compact, in log order. They must be adjacent and sealed. */
   readonly run: readonly Segment[];
   readonly keepsDrops: boolean;
+  /** Versions that expired at or before this time are replaced with stubs; 0 keeps all values. */
+  readonly expiryHorizonMs: number;
   readonly floors: StabilityFloors;
   /** No log entry before this sequence supersedes a version in a segment that precedes the run. */
   readonly cleanSequence: number;
@@ -209,17 +217,28 @@ class Compaction {
       const place = { segment, offset: part.fileOffset + entry.start, length: entry.length };
       const token = this.#neededToken(entry, part.bytes, place);
       if (token === undefined && !(from.isNeededForReplay && this.#isCollected(entry, part.bytes))) continue;
-      const bytes = part.bytes.subarray(entry.start, entry.start + entry.length);
+      const stub = token === undefined ? undefined : this.#stubEntry(entry, part.bytes);
+      const bytes = stub ?? part.bytes.subarray(entry.start, entry.start + entry.length);
       const to = output.add(bytes, part.sequence + index);
       if (token === undefined) {
         this.#collectedBytes += entry.length;
         continue;
       }
       if (entry.kind !== recordKind) continue;
-      this.#movedBytes += entry.length;
+      this.#movedBytes += bytes.length;
       const space = this.#spaceNumber(entry.spaceName);
-      this.#moves.add({ token, segment: position, space, length: entry.length, from: place.offset, to });
+      this.#moves.add({ token, segment: position, space, length: bytes.length, from: place.offset, to });
     }
+  }
+
+  /** The log entry that replaces a live entry if its version expired before the horizon; undefined if the entry is to be copied. */
+  #stubEntry(entry: EntryView, bytes: Uint8Array): Uint8Array | undefined {
+    const { expiryHorizonMs, checksum } = this.#options;
+    if (entry.kind !== recordKind) return undefined;
+    const expiresAtMs = expiryOfEncoded(bytes, entry.payloadStart);
+    if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
+    const stub = stubOf(decodeRecord(payloadOf(entry, bytes)), checksum);
+    return stub && withPayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
   }
 
   /** Returns the entry's token if the entry is a live record or a drop that must be kept; otherwise undefined. */
@@ -304,13 +323,19 @@ class Compaction {
     for (let next = from; next < end; next++) {
       const move = this.#moves.at(next);
       const source = run[move.segment];
-      const table = this.#spaces[move.space]?.table(move.token);
-      if (source === undefined || table === undefined) continue;
+      const space = this.#spaces[move.space];
+      assert(
+        source !== undefined && space !== undefined,
+        'expected a move to name an input segment and a key space',
+      );
+      const table = space.table(move.token);
       const { length } = move;
       const slot = index.slotAt(table, move.token, { segment: source, offset: move.from, length });
       if (slot < 0) continue;
-      table.relocate(slot, { segmentOrdinal: segment.ordinal, offset: move.to });
-      source.liveBytes -= length;
+      const formerLength = table.lengthAt(slot);
+      table.relocate(slot, { segmentOrdinal: segment.ordinal, offset: move.to, length });
+      space.account(0, length - formerLength);
+      source.liveBytes -= formerLength;
       segment.liveBytes += length;
     }
   }
@@ -330,6 +355,7 @@ interface Move {
   /** Position of the input segment in the run. The next field, `space`, is the position of the key space in `Compaction.#spaces`. */
   readonly segment: number;
   readonly space: number;
+  /** The entry's length in the output. A stub is shorter than its original. */
   readonly length: number;
   readonly from: number;
   readonly to: number;

@@ -38,6 +38,7 @@ import {
   type CompactionCandidate,
   type CompactionRun,
 } from './compaction-plan.ts';
+import { ExpiredValues } from './expired-values.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { AppliedPosition } from '../recovery/applied-position.ts';
 import type { LogReserve } from '../log/log-reserve.ts';
@@ -77,6 +78,7 @@ interface PendingResult {
 }
 
 export class Maintenance {
+  readonly expired: ExpiredValues;
   readonly #options: Required<MaintenanceOptions>;
   readonly #stop = new AbortController();
   /** The last queued task; never rejects. */
@@ -108,6 +110,7 @@ export class Maintenance {
       compactionDeadBytesMin:
         options.compactionDeadBytesMin ?? storageLimits.compactionDeadSegmentsDefault * segmentBytesMax,
     };
+    this.expired = new ExpiredValues(options);
     this.#bytesSinceCheckpoint = options.bytesSinceCheckpoint;
     this.#dueAfterBytes = this.#options.checkpointAfterBytes;
   }
@@ -134,11 +137,12 @@ export class Maintenance {
   }
 
   /**
-   * Starts a maintenance pass if enough dead bytes have accumulated. Deletes barely grow the log, so `appended` alone would not trigger a
-   * pass for them. Call this method about once a second.
+   * Starts a maintenance pass if enough dead bytes have accumulated. Deletes and expiries barely grow the log, so `appended` alone would not
+   * trigger a pass for them. Call this method about once a second.
    */
   checkDeadBytes(): void {
     const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
+    if (this.expired.takeDueScan()) this.#enqueue(() => this.#scanExpired()).catch(() => undefined);
     const newBytes = this.#deadBytes - this.#deadBytesLeft;
     if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
   }
@@ -146,7 +150,11 @@ export class Maintenance {
   get #deadBytes(): number {
     return this.#options.index.segments
       .inOrder()
-      .reduce((sum, { end, liveBytes }) => sum + end - liveBytes, 0);
+      .reduce((sum, segment) => sum + segment.end - segment.liveBytes + this.expired.bytesIn(segment), 0);
+  }
+
+  #scanExpired(): Promise<void> {
+    return this.expired.scan(this.#stop.signal);
   }
 
   /** Notes that a segment was sealed, and may now be worth compacting. The next appended batch starts a maintenance pass. */
@@ -203,8 +211,9 @@ export class Maintenance {
   async #freeAll(seal: () => Promise<void>): Promise<void> {
     const { index, reserve, segmentBytesMax } = this.#options;
     await this.#deleteReplaced();
+    if (this.expired.takeDueScan()) await this.#scanExpired();
     const last = index.segments.inOrder().at(-1);
-    if (last !== undefined && !last.sealed && last.liveBytes < last.end / 2) await seal();
+    if (last?.sealed === false && last.liveBytes - this.expired.bytesIn(last) < last.end / 2) await seal();
     for (;;) {
       const candidates = this.#candidates();
       // Compacting a run is sure to succeed if its output fits into the reserve. If there is no such run, try a run whose output fits into
@@ -226,6 +235,7 @@ export class Maintenance {
   async #compactAll(seal: () => Promise<void>): Promise<void> {
     await seal();
     await this.#deleteReplaced();
+    await this.#scanExpired();
     for (let doneId = 0; ;) {
       const plan = this.#nextToClean(doneId);
       if (plan === undefined) return;
@@ -239,7 +249,8 @@ export class Maintenance {
   #nextToClean(doneId: number): CompactionRun | undefined {
     const { index, segmentBytesMax, position } = this.#options;
     const segments = index.segments.inOrder();
-    const isClean = (segment: Segment): boolean => segment.isSpotless && segment.cleanSequence > 0;
+    const isClean = (segment: Segment): boolean =>
+      segment.isSpotless && segment.cleanSequence > 0 && this.expired.bytesIn(segment) === 0;
     // All entries of a clean segment are live, so no entry up to the current sequence supersedes any of them.
     for (const segment of segments) if (isClean(segment)) segment.cleanSequence = position().sequence;
     const candidates = this.#candidates();
@@ -403,6 +414,7 @@ export class Maintenance {
     return segments.map((segment, at) => ({
       bytes: segment.end,
       liveBytes: segment.liveBytes,
+      expiredBytes: this.expired.bytesIn(segment),
       dropBytes: segment.dropBytes,
       collectedBytes: segment.collectedBytes,
       cleanSequence: segment.cleanSequence,
@@ -432,6 +444,7 @@ export class Maintenance {
       ...this.#options,
       run,
       keepsDrops: plan.keepsDrops,
+      expiryHorizonMs: this.expired.horizonMs(),
       cleanSequence: plan.cleanSequence,
       endSequence: this.#endSequence(last),
       bytesPerSecond: compactionBytesPerSecond,
@@ -449,6 +462,7 @@ export class Maintenance {
     });
     if (result === undefined) return;
     const { segment, bytesRead } = result;
+    this.expired.compacted(segment, options.expiryHorizonMs);
     segment.cleanSequence = Math.min(...run.map(({ cleanSequence }) => cleanSequence));
     const replacesHints = run.some((replaced) => this.#mayHoldHints(replaced));
     this.#pending.set(segment, { cleanSequence: sequence, replacesHints });

@@ -1,0 +1,71 @@
+/**
+ * Estimates how many bytes compaction can free in each segment by replacing expired versions with stubs (core/record/expired-stub.ts).
+ *
+ * An expired version stays live in the index until the tombstone floor passes it. So while the floor stands still, a segment full of expired
+ * values has no dead bytes, and only this estimate makes compaction choose it. The estimate comes from a periodic scan of the index.
+ */
+
+import { isExpiredBy } from '../../core/record/expired-stub.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { LogIndex } from '../index/log-index.ts';
+import type { PartitionIndex } from '../index/partition-index.ts';
+import { SlotWalk } from '../index/slot-walk.ts';
+import type { Segment } from '../log/segment.ts';
+import { storageLimits } from '../storage-limits.ts';
+
+export class ExpiredValues {
+  /** See `Store.followExpiryHorizon`. */
+  horizonMs: () => number = () => 0;
+  readonly #index: LogIndex;
+  readonly #clock: Clock;
+  #bytes = new WeakMap<Segment, number>();
+  /** The horizon with which compaction wrote a segment. A slot doesn't show whether it is a stub, so this prevents counting stubs again. */
+  readonly #stubbedUpToMs = new WeakMap<Segment, number>();
+  #scannedAtMs: number;
+
+  constructor(options: { readonly index: LogIndex; readonly clock: Clock }) {
+    this.#index = options.index;
+    this.#clock = options.clock;
+    this.#scannedAtMs = options.clock.monotonicNow();
+  }
+
+  /** The part of the segment's live bytes that compaction is expected to free, as of the last scan. */
+  bytesIn(segment: Segment): number {
+    return Math.min(segment.liveBytes, this.#bytes.get(segment) ?? 0);
+  }
+
+  /** Notes that compaction has written `segment`, with stubs for the versions that expired up to `horizonMs`. */
+  compacted(segment: Segment, horizonMs: number): void {
+    this.#stubbedUpToMs.set(segment, horizonMs);
+  }
+
+  /** Whether it is time for another scan. Returns true only once per interval. */
+  takeDueScan(): boolean {
+    const nowMs = this.#clock.monotonicNow();
+    if (nowMs - this.#scannedAtMs < storageLimits.expiredScanMs) return false;
+    this.#scannedAtMs = nowMs;
+    return true;
+  }
+
+  /** Renews the estimates from the node's own records and its hints. Visits only the blocks of the index that have expired versions. */
+  async scan(signal: AbortSignal): Promise<void> {
+    const { own, hints, segments } = this.#index;
+    const horizonMs = this.horizonMs();
+    const bytes = new WeakMap<Segment, number>();
+    const count = (table: PartitionIndex, slot: number): boolean => {
+      const expiresAtMs = table.expiryAt(slot);
+      const freed = table.lengthAt(slot) - storageLimits.stubEntryBytesUsual;
+      if (freed <= 0 || !isExpiredBy({ expiresAtMs }, horizonMs)) return false;
+      const segment = segments.at(table.segmentAt(slot));
+      if (expiresAtMs > (this.#stubbedUpToMs.get(segment) ?? 0))
+        bytes.set(segment, (bytes.get(segment) ?? 0) + freed);
+      return false;
+    };
+    const walk = new SlotWalk(this.#clock);
+    for (const table of horizonMs === 0 ? [] : [own, ...hints.values()].flatMap(({ tables }) => tables)) {
+      const skip = (from: number, to: number): number => table.skipLiving(from, to, horizonMs);
+      await walk.visit(table, signal, (slot) => count(table, slot), skip);
+    }
+    this.#bytes = bytes;
+  }
+}
