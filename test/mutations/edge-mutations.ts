@@ -16,8 +16,8 @@ export const edgeMutations: readonly Mutation[] = [
     guarantee:
       'a file whose fsync failed does not report success later, when the kernel has forgotten the error',
     file: 'src/platform/disk/open-file.ts',
-    find: 'if (this.#syncFailure !== undefined) return Promise.reject(this.#syncFailure);',
-    replace: '',
+    find: 'this.#failure ??= failure;',
+    replace: 'this.#failure = failure;\n        queueMicrotask(() => (this.#failure = undefined));',
     tests: ['src/platform/disk/file-disk.test.ts'],
   },
   {
@@ -208,7 +208,7 @@ export const edgeMutations: readonly Mutation[] = [
     name: 'record-lengths-checked',
     guarantee: 'lengths inside a record are checked before they are used',
     file: 'src/core/record/record.ts',
-    find: 'if (actorLength === 0 || valueStart + readUint32(bytes, versionStart + 4) !== end) {',
+    find: 'if (actorLength === 0 || valueStart + readUint32(bytes, versionStart + versionField.valueLength) !== end) {',
     replace: 'if (actorLength === 0) {',
     tests: ['src/core/record/record.test.ts'],
   },

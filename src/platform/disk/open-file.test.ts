@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { writeFully, type WriteSome } from './open-file.ts';
+import { StoreError } from '../../core/errors.ts';
+import { FileSyncs, writeFully, type WriteSome } from './open-file.ts';
 
 /** A system that accepts at most the next of `portions` bytes in each call, and keeps them in `content`. */
 function writerTaking(portions: readonly number[], content: number[], start: number): WriteSome {
@@ -41,4 +42,22 @@ test('a write call that writes nothing causes an error instead of a loop', async
 
 test('an empty write makes no system call', async () => {
   await writeFully(() => Promise.reject(new Error('called')), [new Uint8Array(0)], 0);
+});
+
+test('an fsync that overlapped a failed one fails too, since the kernel reports the error only once', async () => {
+  const failure = new StoreError('DISK_SYNC_FAILED', 'lost');
+  for (const second of [undefined, failure]) {
+    const syncs = new FileSyncs();
+    const ends: ((error: StoreError | undefined) => void)[] = [];
+    const start = (): Promise<unknown> =>
+      syncs.run((done) => ends.push(done)).catch((error: unknown) => error);
+    const [one, other] = [start(), start()];
+    ends[0]?.(undefined);
+    // A later fsync did not overlap the first, and must not delay it.
+    const later = start();
+    ends[1]?.(second);
+    assert.equal(await one, second);
+    ends[2]?.(undefined);
+    assert.deepEqual([await other, await later], [second, second]);
+  }
 });

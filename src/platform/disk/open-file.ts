@@ -38,7 +38,7 @@ export class OpenFile implements DiskFile {
   #operationsUnderWay = 0;
   #closing: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
-  #syncFailure: StoreError | undefined;
+  readonly #syncs = new FileSyncs();
 
   /** Takes ownership of `descriptor`. `onClose` is called when the file is being closed, after its last operation has finished. */
   constructor(options: {
@@ -114,14 +114,11 @@ export class OpenFile implements DiskFile {
 
   sync(): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(closedFileError('sync', this.#fullPath));
-    if (this.#syncFailure !== undefined) return Promise.reject(this.#syncFailure);
-    this.#operationsUnderWay++;
-    return new Promise((resolve, reject) => {
+    return this.#syncs.run((done) => {
+      this.#operationsUnderWay++;
       fdatasync(this.#descriptor, (cause) => {
         this.#ended();
-        if (cause === null) return resolve();
-        this.#syncFailure = diskError('sync', `sync ${this.#fullPath}`, cause);
-        reject(this.#syncFailure);
+        done(cause === null ? undefined : diskError('sync', `sync ${this.#fullPath}`, cause));
       });
     });
   }
@@ -182,6 +179,37 @@ export class OpenFile implements DiskFile {
 
   #describeRead(target: Uint8Array, position: number): string {
     return `read ${target.length} bytes at offset ${position} of ${this.#fullPath}`;
+  }
+}
+
+/**
+ * Decides the outcomes of one file's fsyncs. The kernel reports a failed writeback only once, to whichever fsync looks first. So after a
+ * failure every fsync fails, and a success counts only once the fsyncs that overlapped it have succeeded too.
+ */
+export class FileSyncs {
+  #failure: StoreError | undefined;
+  #started = 0;
+  /** The numbers of the fsyncs in flight, in ascending order. */
+  readonly #running: number[] = [];
+  /** The fsyncs that have returned, each with the number of the last one that was started before then. */
+  readonly #returned: { readonly overlapsUpTo: number; readonly settle: () => void }[] = [];
+
+  /** `start` must start an fsync, and later call `done` with its error, if any. */
+  run(start: (done: (failure: StoreError | undefined) => void) => void): Promise<void> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure);
+    return new Promise((resolve, reject) => {
+      const number = ++this.#started;
+      this.#running.push(number);
+      start((failure) => {
+        this.#failure ??= failure;
+        this.#running.splice(this.#running.indexOf(number), 1);
+        const settle = (): void => (this.#failure === undefined ? resolve() : reject(this.#failure));
+        this.#returned.push({ overlapsUpTo: this.#started, settle });
+        const oldestRunning = this.#running[0] ?? Infinity;
+        while ((this.#returned[0]?.overlapsUpTo ?? Infinity) < oldestRunning)
+          this.#returned.shift()?.settle();
+      });
+    });
   }
 }
 
