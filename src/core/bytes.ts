@@ -4,6 +4,8 @@
  * A key may be any bytes. It reaches its replicas without being decoded to text, so keys that are invalid UTF-8 stay distinct.
  */
 
+import { outOfRange } from './errors.ts';
+
 export function equalBytes(left: Uint8Array, right: Uint8Array): boolean {
   if (left.length !== right.length) return false;
   for (let index = 0; index < left.length; index++) {
@@ -50,7 +52,7 @@ export function copyShort(
     target.set(source.subarray(start, start + length), at);
     return;
   }
-  for (let index = 0; index < length; index++) target[at + index] = source[start + index] ?? 0;
+  for (let index = 0; index < length; index++) target[at + index] = source[start + index] ?? outOfRange();
 }
 
 const shortBytesMax = 64;
@@ -59,7 +61,7 @@ const shortBytesMax = 64;
 export function compareBytes(left: Uint8Array, right: Uint8Array): number {
   const shared = Math.min(left.length, right.length);
   for (let index = 0; index < shared; index++) {
-    const difference = (left[index] ?? 0) - (right[index] ?? 0);
+    const difference = (left[index] ?? outOfRange()) - (right[index] ?? outOfRange());
     if (difference !== 0) return difference;
   }
   return left.length - right.length;

@@ -6,6 +6,8 @@
  * generators", 2005), which is nearly three times as fast as byte by byte.
  */
 
+import { outOfRange } from './errors.ts';
+
 /**
  * Returns the unsigned 32-bit CRC of `bytes`, or of the range from `start` to `end` (exclusive). `seed` is the CRC of any preceding bytes.
  * The function accepts a range because creating a short subarray costs as much as checksumming it.
@@ -22,13 +24,13 @@ for (let index = 0; index < 256; index++) {
   tables[index] = remainder;
 }
 for (let index = 256; index < tables.length; index++) {
-  const before = tables[index - 256] ?? 0;
-  tables[index] = (tables[before & 0xff] ?? 0) ^ (before >>> 8);
+  const before = tables[index - 256] ?? outOfRange();
+  tables[index] = (tables[before & 0xff] ?? outOfRange()) ^ (before >>> 8);
 }
 
 /** The table entry for a byte followed by `zeros` zero bytes. */
 function word(zeros: number, byte: number): number {
-  return tables[(zeros << 8) | (byte & 0xff)] ?? 0;
+  return tables[(zeros << 8) | (byte & 0xff)] ?? outOfRange();
 }
 
 export const crc32: Checksum = (bytes, seed = 0, start = 0, end = bytes.length) => {
@@ -145,16 +147,16 @@ const timesWithout = new Uint8Array(factors.length);
 function shifted(crc: number, bytes: number): number {
   if (bytes === productsBytes) {
     return (
-      (products[crc & 0xff] ?? 0) ^
-      (products[0x100 | ((crc >>> 8) & 0xff)] ?? 0) ^
-      (products[0x200 | ((crc >>> 16) & 0xff)] ?? 0) ^
-      (products[0x300 | (crc >>> 24)] ?? 0)
+      (products[crc & 0xff] ?? outOfRange()) ^
+      (products[0x100 | ((crc >>> 8) & 0xff)] ?? outOfRange()) ^
+      (products[0x200 | ((crc >>> 16) & 0xff)] ?? outOfRange()) ^
+      (products[0x300 | (crc >>> 24)] ?? outOfRange())
     );
   }
   if (bytes >= factors.length) return product(factorOf(bytes), crc);
   factors[bytes] ||= factorOf(bytes);
-  const factor = factors[bytes] ?? 0;
-  const times = (timesWithout[bytes] ?? 0) + 1;
+  const factor = factors[bytes] ?? outOfRange();
+  const times = (timesWithout[bytes] ?? outOfRange()) + 1;
   timesWithout[bytes] = times;
   if (times === 256) fillProducts(bytes, factor);
   return product(factor, crc);
@@ -168,7 +170,8 @@ function fillProducts(bytes: number, factor: number): void {
   for (let first = 0; first < products.length; first += 256) {
     for (let byte = 1; byte < 256; byte++) {
       const lowest = byte & -byte;
-      products[first + byte] = (products[first + lowest] ?? 0) ^ (products[first + (byte ^ lowest)] ?? 0);
+      products[first + byte] =
+        (products[first + lowest] ?? outOfRange()) ^ (products[first + (byte ^ lowest)] ?? outOfRange());
     }
   }
   productsBytes = bytes;
@@ -178,7 +181,7 @@ function factorOf(bytes: number): number {
   let factor = 1 << 31;
   // `powers[3]` is x^8, the factor for one byte. The powers repeat after 32 entries.
   for (let rest = bytes, index = 3; rest > 0; rest = Math.floor(rest / 2), index++) {
-    if (rest % 2 === 1) factor = product(powers[index & 31] ?? 0, factor);
+    if (rest % 2 === 1) factor = product(powers[index & 31] ?? outOfRange(), factor);
   }
   return factor;
 }

@@ -3,6 +3,8 @@
  * Every request calls `add`, which allocates nothing.
  */
 
+import { outOfRange } from './errors.ts';
+
 /** Upper bounds of the buckets in milliseconds. They range from an in-memory read to the longest wait for a quorum. */
 export const durationBoundsMs: readonly number[] = [
   0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000,
@@ -16,8 +18,8 @@ export class Durations {
     let bucket = 0;
     while (durationMs > (durationBoundsMs[bucket] ?? Number.POSITIVE_INFINITY)) bucket++;
     const sum = this.#figures.length - 1;
-    this.#figures[bucket] = (this.#figures[bucket] ?? 0) + 1;
-    this.#figures[sum] = (this.#figures[sum] ?? 0) + durationMs;
+    this.#figures[bucket] = (this.#figures[bucket] ?? outOfRange()) + 1;
+    this.#figures[sum] = (this.#figures[sum] ?? outOfRange()) + durationMs;
   }
 
   /** The cumulative count for each bucket, followed by the total count. */

@@ -129,3 +129,11 @@ export function isError(thrown: unknown): thrown is Error {
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new StoreError('INTERNAL', `assertion failed: ${message}`);
 }
+
+/**
+ * Fails like `assert`, as the fallback of an array access whose index must be valid: `words[at] ?? outOfRange()`. A default value would turn
+ * a wrong index into wrong data.
+ */
+export function outOfRange(): never {
+  throw new StoreError('INTERNAL', 'assertion failed: an array index is out of range');
+}

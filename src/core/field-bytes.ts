@@ -1,5 +1,6 @@
 /** Reads and writes consecutive big-endian fields of messages, values and files. */
 
+import { outOfRange } from './errors.ts';
 import {
   copyRange,
   readUint16,
@@ -32,7 +33,7 @@ export class FieldReader {
   }
 
   uint8(): number {
-    return this.#bytes[this.skip(1)] ?? 0;
+    return this.#bytes[this.skip(1)] ?? outOfRange();
   }
 
   uint16(): number {

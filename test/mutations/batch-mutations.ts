@@ -219,8 +219,8 @@ export const togetherMutations: readonly Mutation[] = [
     name: 'dot-of-its-own',
     guarantee: 'writes that get their timestamps together have distinct dots',
     file: 'src/core/record/record.ts',
-    find: 'writeUint16(target, versionStart + 14, counter + ahead);',
-    replace: 'writeUint16(target, versionStart + 14, counter);',
+    find: 'writeUint16(target, versionStart + versionField.counter, counter + ahead);',
+    replace: 'writeUint16(target, versionStart + versionField.counter, counter);',
     tests: [together, 'src/core/record/entry-run.test.ts'],
   },
   {

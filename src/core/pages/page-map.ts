@@ -5,6 +5,7 @@
  * heap. So this map is keyed by a small integer hash of the name, and resolves collisions by chaining.
  */
 
+import { outOfRange } from '../errors.ts';
 import { equalBytes } from '../bytes.ts';
 import type { PageName } from './page-name.ts';
 
@@ -65,6 +66,6 @@ function find<Value>(first: Link<Value> | undefined, name: PageName, tree: strin
 /** The FNV-1a hash, reduced to 30 bits so that V8 can store it without a heap allocation. */
 function hashOf(name: PageName): number {
   let hash = 0x811c_9dc5 | 0;
-  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ (name[at] ?? 0), 0x0100_0193);
+  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ (name[at] ?? outOfRange()), 0x0100_0193);
   return hash >>> 2;
 }

@@ -1,7 +1,7 @@
 /** Reads individual fields of an encoded record (record.ts) without decoding the whole record. */
 
 import { readUint16, readUint48 } from '../bytes.ts';
-import { StoreError } from '../errors.ts';
+import { outOfRange, StoreError } from '../errors.ts';
 import { recordKeyOffset, tombstoneFlag } from './record.ts';
 import { tokenOf, type Token } from '../ring/token.ts';
 
@@ -24,7 +24,7 @@ export function tokenOfEncoded(bytes: Uint8Array, start: number, end: number): T
 /** Whether the encoded record at `start` is a tombstone or has an expiry time. The record must already have been verified. */
 export function isEncodedDeleteOrExpiry(bytes: Uint8Array, start: number): boolean {
   const keyLength = readUint16(bytes, start + 6);
-  const flags = bytes[start + recordKeyOffset + keyLength + 22] ?? 0;
+  const flags = bytes[start + recordKeyOffset + keyLength + 22] ?? outOfRange();
   return (flags & tombstoneFlag) !== 0 || expiryOfEncoded(bytes, start) !== 0;
 }
 

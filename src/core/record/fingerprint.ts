@@ -13,6 +13,7 @@
  * Words are signed, here and in token lists, because V8 would allocate numbers of 2^31 or more on the heap.
  */
 
+import { outOfRange } from '../errors.ts';
 import type { HlcTime } from '../hybrid-logical-clock.ts';
 import type { Token } from '../ring/token.ts';
 
@@ -68,9 +69,9 @@ export class Fingerprints {
 
   /** Adds a version's fingerprint directly from its index slot. `from` is the offset of the slot's timestamp. */
   addWords(slots: Uint32Array, from: number): void {
-    const [high, low] = [slots[from] ?? 0, slots[from + 1] ?? 0];
+    const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
     if (high === 0 && low < 0x1_0000) this.addUnsure();
-    else this.#add(high | 0, low | 0, (slots[from + 2] ?? 0) | 0);
+    else this.#add(high | 0, low | 0, (slots[from + 2] ?? outOfRange()) | 0);
   }
 
   addNothing(): void {

@@ -1,5 +1,6 @@
 /** A key represented as a range of a larger array, so that it can be read without copying. */
 
+import { outOfRange } from '../errors.ts';
 import { equalRanges } from '../bytes.ts';
 import type { Token } from '../ring/token.ts';
 
@@ -30,7 +31,8 @@ export function beginsWith(key: KeyBytes, prefix: Uint8Array, skippedBytes = 0):
 /** Converts a key to a string with one character per byte. Distinct keys give distinct strings. */
 export function keyText({ source, keyStart, keyLength }: KeyBytes): string {
   let text = '';
-  for (let at = keyStart; at < keyStart + keyLength; at++) text += String.fromCharCode(source[at] ?? 0);
+  for (let at = keyStart; at < keyStart + keyLength; at++)
+    text += String.fromCharCode(source[at] ?? outOfRange());
   return text;
 }
 

@@ -3,6 +3,8 @@
  * otherwise dominate the cost of decoding a small record. Interned strings also compare faster.
  */
 
+import { outOfRange } from '../errors.ts';
+
 type IsAllowed = (code: number) => boolean;
 
 const places = 256;
@@ -25,7 +27,7 @@ export class SharedTexts {
     if (known.length === length && holds(bytes, offset, known)) return known;
     let text = '';
     for (let index = 0; index < length; index++) {
-      const code = bytes[offset + index] ?? 0;
+      const code = bytes[offset + index] ?? outOfRange();
       if (!this.#isAllowed(code)) return undefined;
       text += String.fromCharCode(code);
     }
@@ -37,7 +39,10 @@ export class SharedTexts {
 /** Hashes only the length, the last byte and the middle byte. Actors usually differ in their last bytes, and content types in length. */
 function placeOf(bytes: Uint8Array, offset: number, length: number): number {
   const last = offset + length - 1;
-  return ((bytes[last] ?? 0) * 31 + (bytes[last - (length >>> 1)] ?? 0) * 7 + length) & (places - 1);
+  return (
+    ((bytes[last] ?? outOfRange()) * 31 + (bytes[last - (length >>> 1)] ?? outOfRange()) * 7 + length) &
+    (places - 1)
+  );
 }
 
 function holds(bytes: Uint8Array, offset: number, text: string): boolean {

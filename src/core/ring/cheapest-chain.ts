@@ -6,6 +6,8 @@
  * shortest chain, so a chain never makes conflicting changes to one partition.
  */
 
+import { outOfRange } from '../errors.ts';
+
 /** One transfer in a chain: member `to` replaces member `from` in `partition`. */
 interface ChainStep {
   readonly from: number;
@@ -43,10 +45,10 @@ export function cheapestChain(options: {
   while (queue.length > 0) {
     const improved = new Set<number>();
     for (const from of queue) {
-      const length = lengths[from] ?? 0;
+      const length = lengths[from] ?? outOfRange();
       offerSteps(from, (to, partition, cost) => {
         const through = length + cost * costWeight + 1;
-        if (through >= (lengths[to] ?? 0)) return;
+        if (through >= (lengths[to] ?? outOfRange())) return;
         lengths[to] = through;
         previous[to] = from;
         partitions[to] = partition;
@@ -57,8 +59,12 @@ export function cheapestChain(options: {
   }
   let best = -1;
   for (let member = 0; member < members; member++) {
-    const isReached = (lengths[member] ?? 0) < Number.POSITIVE_INFINITY;
-    if (isReached && isTarget(member) && (best < 0 || (lengths[member] ?? 0) < (lengths[best] ?? 0)))
+    const isReached = (lengths[member] ?? outOfRange()) < Number.POSITIVE_INFINITY;
+    if (
+      isReached &&
+      isTarget(member) &&
+      (best < 0 || (lengths[member] ?? outOfRange()) < (lengths[best] ?? outOfRange()))
+    )
       best = member;
   }
   if (best < 0) return undefined;
@@ -66,5 +72,5 @@ export function cheapestChain(options: {
   for (let to = best; (previous[to] ?? -1) >= 0; to = previous[to] ?? -1) {
     steps.unshift({ from: previous[to] ?? -1, to, partition: partitions[to] ?? -1 });
   }
-  return { cost: Math.floor((lengths[best] ?? 0) / costWeight), steps };
+  return { cost: Math.floor((lengths[best] ?? outOfRange()) / costWeight), steps };
 }

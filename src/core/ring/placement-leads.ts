@@ -9,7 +9,7 @@
  */
 
 import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
-import { assert } from '../errors.ts';
+import { assert, outOfRange } from '../errors.ts';
 
 export interface LeadsOptions {
   /** The owners of each partition. All partitions have the same number of owners. */
@@ -105,7 +105,9 @@ class LeadAssignment {
 
   /** How many more partitions the member should lead; negative if it leads too many. */
   #missingOf(member: number): number {
-    return (this.#options.slots[member] ?? 0) / this.#options.replicas - (this.#led[member]?.size ?? 0);
+    return (
+      (this.#options.slots[member] ?? outOfRange()) / this.#options.replicas - (this.#led[member]?.size ?? 0)
+    );
   }
 
   #passOn(partition: number, from: number, to: number): void {

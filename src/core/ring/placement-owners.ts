@@ -11,7 +11,7 @@
  */
 
 import { cheapestChain, type OfferStep } from './cheapest-chain.ts';
-import { assert } from '../errors.ts';
+import { assert, outOfRange } from '../errors.ts';
 import type { Zones } from './placement-shares.ts';
 
 export interface OwnersOptions {
@@ -129,17 +129,17 @@ class OwnerAssignment {
   #maySucceed(owners: readonly number[], from: number, to: number): boolean {
     if (owners.includes(to)) return false;
     const { of, replicasMax } = this.#options.zones;
-    const zone = of[to] ?? 0;
+    const zone = of[to] ?? outOfRange();
     let inZone = of[from] === zone ? 0 : 1;
     for (const owner of owners) if (of[owner] === zone) inZone++;
-    return inZone <= (replicasMax[zone] ?? 0);
+    return inZone <= (replicasMax[zone] ?? outOfRange());
   }
 
   #isOverLimit(owners: readonly number[], member: number): boolean {
     const { of, replicasMax } = this.#options.zones;
-    const zone = of[member] ?? 0;
+    const zone = of[member] ?? outOfRange();
     const inZone = owners.filter((owner) => of[owner] === zone).length;
-    return owners.length > this.#options.replicas || inZone > (replicasMax[zone] ?? 0);
+    return owners.length > this.#options.replicas || inZone > (replicasMax[zone] ?? outOfRange());
   }
 
   /** Returns the member that most urgently needs a slot, among those that may replace `from` in this partition; -1 if there is none. */
@@ -160,11 +160,11 @@ class OwnerAssignment {
    */
   #urgency(partition: number, member: number, other: number): number {
     const { zones, rank } = this.#options;
-    const zone = zones.of[member] ?? 0;
-    const otherZone = zones.of[other] ?? 0;
+    const zone = zones.of[member] ?? outOfRange();
+    const otherZone = zones.of[other] ?? outOfRange();
     return (
-      (this.#zoneMissing[zone] ?? 0) * (zones.replicasMax[otherZone] ?? 0) -
-        (this.#zoneMissing[otherZone] ?? 0) * (zones.replicasMax[zone] ?? 0) ||
+      (this.#zoneMissing[zone] ?? outOfRange()) * (zones.replicasMax[otherZone] ?? outOfRange()) -
+        (this.#zoneMissing[otherZone] ?? outOfRange()) * (zones.replicasMax[zone] ?? outOfRange()) ||
       this.#missingOf(member) - this.#missingOf(other) ||
       rank(partition, other) - rank(partition, member)
     );
@@ -177,7 +177,7 @@ class OwnerAssignment {
   }
 
   #missingOf(member: number): number {
-    return this.#missing[member] ?? 0;
+    return this.#missing[member] ?? outOfRange();
   }
 
   #exchange(partition: number, from: number, to: number): void {
@@ -213,7 +213,7 @@ class OwnerAssignment {
   }
 
   #noteZone(member: number, change: number): void {
-    const zone = this.#options.zones.of[member] ?? 0;
-    this.#zoneMissing[zone] = (this.#zoneMissing[zone] ?? 0) + change;
+    const zone = this.#options.zones.of[member] ?? outOfRange();
+    this.#zoneMissing[zone] = (this.#zoneMissing[zone] ?? outOfRange()) + change;
   }
 }

@@ -11,6 +11,7 @@
  * more than that share, so that rounding alone moves no data.
  */
 
+import { outOfRange } from '../errors.ts';
 import type { Member } from '../config.ts';
 
 export interface ShareOptions {
@@ -57,15 +58,15 @@ export function fairShares(options: ShareOptions): number[] {
     const inOpen = indexesWhere(zones.of, (zone) => open.includes(zone));
     fill({ chosen: inOpen, weights, each: partitions, total: slotsLeft, into: shares });
     const over = open.filter((zone) => {
-      const limit = (zones.replicasMax[zone] ?? 0) * partitions;
+      const limit = (zones.replicasMax[zone] ?? outOfRange()) * partitions;
       return (
-        sum(indexesWhere(zones.of, (other) => other === zone).map((index) => shares[index] ?? 0)) >
+        sum(indexesWhere(zones.of, (other) => other === zone).map((index) => shares[index] ?? outOfRange())) >
         limit + precision
       );
     });
     if (over.length === 0) return shares.map(snap);
     for (const zone of over) {
-      const total = (zones.replicasMax[zone] ?? 0) * partitions;
+      const total = (zones.replicasMax[zone] ?? outOfRange()) * partitions;
       const chosen = indexesWhere(zones.of, (other) => other === zone);
       fill({ chosen, weights, each: partitions, total, into: shares });
       slotsLeft -= total;
@@ -79,14 +80,18 @@ export function wholeShares(options: ShareOptions, held: readonly number[]): num
   const zones = zonesOf(options.members, options.replicas);
   const shares = fairShares(options);
   const membersOf = zones.replicasMax.map((_, zone) => indexesWhere(zones.of, (other) => other === zone));
-  const zoneShares = membersOf.map((members) => snap(sum(members.map((index) => shares[index] ?? 0))));
+  const zoneShares = membersOf.map((members) =>
+    snap(sum(members.map((index) => shares[index] ?? outOfRange()))),
+  );
   /** For each zone, whether rounding its share up would let one more of its members keep a slot. */
   const gains = membersOf.map((members, zone) => {
     const wanting = members.filter(
-      (index) => isFraction(shares[index] ?? 0) && (held[index] ?? 0) > (shares[index] ?? 0),
+      (index) =>
+        isFraction(shares[index] ?? outOfRange()) &&
+        (held[index] ?? outOfRange()) > (shares[index] ?? outOfRange()),
     );
-    const roundedDown = sum(members.map((index) => Math.floor(shares[index] ?? 0)));
-    return wanting.length > Math.floor(zoneShares[zone] ?? 0) - roundedDown;
+    const roundedDown = sum(members.map((index) => Math.floor(shares[index] ?? outOfRange())));
+    return wanting.length > Math.floor(zoneShares[zone] ?? outOfRange()) - roundedDown;
   });
   const zoneSlots = round({
     shares: zoneShares,
@@ -96,11 +101,11 @@ export function wholeShares(options: ShareOptions, held: readonly number[]): num
   const slots = shares.map(() => 0);
   membersOf.forEach((members, zone) => {
     const rounded = round({
-      shares: members.map((index) => shares[index] ?? 0),
-      total: zoneSlots[zone] ?? 0,
-      prefers: members.map((index) => (held[index] ?? 0) > (shares[index] ?? 0)),
+      shares: members.map((index) => shares[index] ?? outOfRange()),
+      total: zoneSlots[zone] ?? outOfRange(),
+      prefers: members.map((index) => (held[index] ?? outOfRange()) > (shares[index] ?? outOfRange())),
     });
-    members.forEach((index, position) => (slots[index] = rounded[position] ?? 0));
+    members.forEach((index, position) => (slots[index] = rounded[position] ?? outOfRange()));
   });
   return slots;
 }
@@ -117,9 +122,9 @@ function fill(options: {
   let open = options.chosen;
   let left = options.total;
   while (open.length > 0) {
-    const perWeight = left / sum(open.map((index) => weights[index] ?? 0));
-    const isOver = (index: number): boolean => perWeight * (weights[index] ?? 0) >= each;
-    for (const index of open) into[index] = Math.min(each, perWeight * (weights[index] ?? 0));
+    const perWeight = left / sum(open.map((index) => weights[index] ?? outOfRange()));
+    const isOver = (index: number): boolean => perWeight * (weights[index] ?? outOfRange()) >= each;
+    for (const index of open) into[index] = Math.min(each, perWeight * (weights[index] ?? outOfRange()));
     const rest = open.filter((index) => !isOver(index));
     if (rest.length === open.length) return;
     left -= each * (open.length - rest.length);
@@ -141,11 +146,11 @@ function round(options: {
   const candidates = indexesWhere(shares, isFraction).sort(
     (left, right) =>
       Number(prefers[right]) - Number(prefers[left]) ||
-      ((shares[right] ?? 0) % 1) - ((shares[left] ?? 0) % 1) ||
+      ((shares[right] ?? outOfRange()) % 1) - ((shares[left] ?? outOfRange()) % 1) ||
       left - right,
   );
   const missing = options.total - sum(rounded);
-  for (const index of candidates.slice(0, missing)) rounded[index] = (rounded[index] ?? 0) + 1;
+  for (const index of candidates.slice(0, missing)) rounded[index] = (rounded[index] ?? outOfRange()) + 1;
   return rounded;
 }
 

@@ -6,6 +6,8 @@
  * tokens, so each lookup by token also compares the key itself.
  */
 
+import { outOfRange } from '../errors.ts';
+
 export interface Token {
   /** Upper 32 bits; the most significant bits are the partition number. */
   readonly high: number;
@@ -40,10 +42,10 @@ function finalMix(value: number): number {
 
 function word(bytes: Uint8Array, offset: number): number {
   return (
-    (bytes[offset] ?? 0) |
-    ((bytes[offset + 1] ?? 0) << 8) |
-    ((bytes[offset + 2] ?? 0) << 16) |
-    ((bytes[offset + 3] ?? 0) << 24)
+    (bytes[offset] ?? outOfRange()) |
+    ((bytes[offset + 1] ?? outOfRange()) << 8) |
+    ((bytes[offset + 2] ?? outOfRange()) << 16) |
+    ((bytes[offset + 3] ?? outOfRange()) << 24)
   );
 }
 
@@ -51,10 +53,10 @@ function word(bytes: Uint8Array, offset: number): number {
 function lastWord(bytes: Uint8Array, offset: number, end: number): number {
   const left = end - offset;
   if (left >= 4) return word(bytes, offset);
-  const first = bytes[offset] ?? 0;
+  const first = bytes[offset] ?? outOfRange();
   if (left === 1) return first;
-  const two = first | ((bytes[offset + 1] ?? 0) << 8);
-  return left === 2 ? two : two | ((bytes[offset + 2] ?? 0) << 16);
+  const two = first | ((bytes[offset + 1] ?? outOfRange()) << 8);
+  return left === 2 ? two : two | ((bytes[offset + 2] ?? outOfRange()) << 16);
 }
 
 /** Computes the token of the key in `bytes[start, end)`; by default, all of `bytes`. */

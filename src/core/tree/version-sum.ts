@@ -14,6 +14,7 @@
  * The key, writer id, expiry and flags are not hashed separately, since the checksum covers them.
  */
 
+import { outOfRange } from '../errors.ts';
 import type { Token } from '../ring/token.ts';
 
 /** A version sum: the hash as two unsigned 32-bit halves, and the number of versions. */
@@ -146,7 +147,7 @@ function hashWords(words: Uint32Array, at: number): void {
   let high = 0x2f6e2b1;
   let low = 0x51c3a9d7;
   for (let index = at; index < at + 5; index++) {
-    const word = words[index] ?? 0;
+    const word = words[index] ?? outOfRange();
     const left = Math.imul(word, 0x239b961b);
     high ^= Math.imul((left << 15) | (left >>> 17), 0xab0e9789);
     high = (Math.imul((high << 13) | (high >>> 19), 5) + 0x561ccd1b) | 0;

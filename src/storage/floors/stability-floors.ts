@@ -20,7 +20,7 @@
 
 import { readUint32, readUint48, writeUint16, writeUint32, writeUint48 } from '../../core/bytes.ts';
 import type { Checksum } from '../../core/crc32.ts';
-import { badRequest, errorMessageOf, StoreError } from '../../core/errors.ts';
+import { assert, badRequest, errorMessageOf, outOfRange, StoreError } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { isBelowFloor, isCollectable, noFloorMs } from '../../core/stability.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
@@ -97,7 +97,7 @@ export class StabilityFloors {
   }
 
   raise(raises: readonly FloorRaise[]): void {
-    for (const { partition, floorMs } of this.higher(raises)) this.#floors[partition] = floorMs;
+    raiseIn(this.#floors, this.higher(raises));
     this.#extremes = undefined;
   }
 
@@ -144,7 +144,7 @@ export class StabilityFloors {
   /** Encodes the floors as they will be after `raises`, without modifying this object. */
   encode(raises: readonly FloorRaise[], checksum: Checksum): Uint8Array {
     const raised = this.#floors.slice();
-    for (const { partition, floorMs } of raises) raised[partition] = floorMs;
+    raiseIn(raised, raises);
     const end = headerBytes + raised.length * 6;
     const bytes = new Uint8Array(end + 4);
     writeUint32(bytes, 0, magic);
@@ -174,6 +174,14 @@ export class StabilityFloors {
     }
     this.#extremes = undefined;
     return undefined;
+  }
+}
+
+/** Applies raises, none of which may be below its partition's floor. If a partition is listed twice, its higher floor wins. */
+function raiseIn(floors: Float64Array, raises: readonly FloorRaise[]): void {
+  for (const { partition, floorMs } of raises.toSorted((left, right) => left.floorMs - right.floorMs)) {
+    assert(floorMs >= (floors[partition] ?? outOfRange()), 'a tombstone floor must never fall');
+    floors[partition] = floorMs;
   }
 }
 

@@ -9,6 +9,7 @@
  * nothing.
  */
 
+import { outOfRange } from '../../core/errors.ts';
 import { collectableFromMs, slotWords, wallMsIn } from './index-slot.ts';
 
 export const blockSlots = 64;
@@ -33,8 +34,8 @@ export class BlockTimes {
     const at = 2 * Math.floor(slot / blockSlots);
     const wallMs = wallMsIn(words, slot * slotWords);
     const collectableMs = collectableFromMs(words, slot * slotWords);
-    if (wallMs > (times[at] ?? 0)) times[at] = wallMs;
-    if (collectableMs < (times[at + 1] ?? 0)) times[at + 1] = collectableMs;
+    if (wallMs > (times[at] ?? outOfRange())) times[at] = wallMs;
+    if (collectableMs < (times[at + 1] ?? outOfRange())) times[at + 1] = collectableMs;
   }
 
   /** Widens the bounds after the slots from `first` to `last` have each moved by one place, in either direction. */
@@ -50,7 +51,7 @@ export class BlockTimes {
     const times = this.#times;
     const firstSlots: number[] = [];
     for (let at = 0; at < times.length; at += 2) {
-      if ((times[at] ?? 0) > afterMs) firstSlots.push((at / 2) * blockSlots);
+      if ((times[at] ?? outOfRange()) > afterMs) firstSlots.push((at / 2) * blockSlots);
     }
     return firstSlots;
   }
@@ -58,7 +59,7 @@ export class BlockTimes {
   /** The first slot in [`from`, `to`) whose version may be purgeable at the floor `floorMs`; `to` if there is none. */
   findCollectable(words: Uint32Array, from: number, to: number, floorMs: number): number {
     for (let block = Math.floor(from / blockSlots); block * blockSlots < to; block++) {
-      if ((this.#times[2 * block + 1] ?? 0) > floorMs) continue;
+      if ((this.#times[2 * block + 1] ?? outOfRange()) > floorMs) continue;
       const end = Math.min(to, (block + 1) * blockSlots);
       for (let slot = Math.max(from, block * blockSlots); slot < end; slot++) {
         if (collectableFromMs(words, slot * slotWords) <= floorMs) return slot;

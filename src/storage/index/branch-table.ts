@@ -14,6 +14,7 @@
  * hashed ordinal.
  */
 
+import { outOfRange } from '../../core/errors.ts';
 import { equalRanges } from '../../core/bytes.ts';
 import {
   branchLength,
@@ -107,7 +108,7 @@ export class BranchTable implements SlotTally {
   add(words: Uint32Array, at: number): void {
     const branch = this.#at(branchIn(words, at));
     if (branch.slots++ === 0) this.#unused.delete(branch);
-    if (isTombstoneSlot(words[at + 7] ?? 0)) return;
+    if (isTombstoneSlot(words[at + 7] ?? outOfRange())) return;
     const expiresAtMs = expiryIn(words, at);
     branch.values++;
     if (expiresAtMs === 0) branch.lastingValues++;
@@ -117,7 +118,7 @@ export class BranchTable implements SlotTally {
   remove(words: Uint32Array, at: number): void {
     const branch = this.#at(branchIn(words, at));
     if (--branch.slots === 0 && branch.name !== noName) this.#unused.add(branch);
-    if (isTombstoneSlot(words[at + 7] ?? 0)) return;
+    if (isTombstoneSlot(words[at + 7] ?? outOfRange())) return;
     if (expiryIn(words, at) === 0) branch.lastingValues--;
     if (--branch.values === branch.lastingValues) branch.latestExpiryMs = 0;
   }
@@ -190,7 +191,7 @@ export class BranchTable implements SlotTally {
 function hashOf({ source, keyStart }: KeyBytes, length: number): number {
   let hash = 0x811c9dc5;
   for (let at = keyStart; at < keyStart + length; at++)
-    hash = Math.imul(hash ^ (source[at] ?? 0), 0x01000193);
+    hash = Math.imul(hash ^ (source[at] ?? outOfRange()), 0x01000193);
   return hash >>> 2;
 }
 

@@ -15,7 +15,7 @@
  * searched.
  */
 
-import { assert } from '../../core/errors.ts';
+import { assert, outOfRange } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { RunningSum } from '../../core/tree/version-sum.ts';
 
@@ -56,6 +56,11 @@ export interface SlotTally {
 }
 
 export const slotWords = 10;
+/** The offsets of the words that other files read and write. */
+export const ordinalsWord = 5;
+export const offsetWord = 6;
+export const flagsWord = 7;
+export const branchWord = 9;
 /** The maximum length of a log entry that a slot can describe. */
 export const entryBytesMax = 2 ** 27 - 1;
 
@@ -105,15 +110,15 @@ export function writeExpiryAndBranch(
 }
 
 export function wallMsIn(words: Uint32Array, at: number): number {
-  return (words[at + 2] ?? 0) * 0x1_0000 + ((words[at + 3] ?? 0) >>> 16);
+  return (words[at + 2] ?? outOfRange()) * 0x1_0000 + ((words[at + 3] ?? outOfRange()) >>> 16);
 }
 
 export function expiryIn(words: Uint32Array, at: number): number {
-  return (words[at + 8] ?? 0) * 0x1_0000 + ((words[at + 9] ?? 0) >>> 16);
+  return (words[at + 8] ?? outOfRange()) * 0x1_0000 + ((words[at + 9] ?? outOfRange()) >>> 16);
 }
 
 export function branchIn(words: Uint32Array, at: number): number {
-  return (words[at + 9] ?? 0) & 0xffff;
+  return (words[at + 9] ?? outOfRange()) & 0xffff;
 }
 
 /** The flags in word 7 for an ordinary record: one that is not corrupt and was not written through consensus. */
@@ -133,7 +138,7 @@ export function isTombstoneSlot(flags: number): boolean {
 
 /** Reads the whole slot at `at` into a new object. */
 export function readSlot(words: Uint32Array, at: number): SlotEntry {
-  const word = (index: number): number => words[at + index] ?? 0;
+  const word = (index: number): number => words[at + index] ?? outOfRange();
   const isIntent = isIntentSlot(word(7));
   return {
     tokenHigh: word(0),
@@ -180,8 +185,8 @@ export function lowerBound(words: Uint32Array, home: number, high: number, low: 
   const near = Math.min(from + nearbySlots * slotWords, words.length);
   for (; from < near; from += slotWords) {
     if (words[from + 7] === 0) return from;
-    const heldHigh = words[from] ?? 0;
-    if (heldHigh > high || (heldHigh === high && (words[from + 1] ?? 0) >= low)) return from;
+    const heldHigh = words[from] ?? outOfRange();
+    if (heldHigh > high || (heldHigh === high && (words[from + 1] ?? outOfRange()) >= low)) return from;
   }
   let reach = nearbySlots * slotWords;
   while (precedes(words, from + reach, high, low)) {
@@ -199,20 +204,25 @@ export function lowerBound(words: Uint32Array, home: number, high: number, low: 
 
 /** Whether a slot holds a token smaller than (`high`, `low`). A slot past the end counts as empty. */
 function precedes(words: Uint32Array, at: number, high: number, low: number): boolean {
-  const heldHigh = words[at] ?? 0;
-  return (words[at + 7] ?? 0) !== 0 && (heldHigh < high || (heldHigh === high && (words[at + 1] ?? 0) < low));
+  if (at >= words.length) return false;
+  const heldHigh = words[at] ?? outOfRange();
+  return (
+    words[at + 7] !== 0 && (heldHigh < high || (heldHigh === high && (words[at + 1] ?? outOfRange()) < low))
+  );
 }
 
 /** Whether the version in `held` at `from` is intact, and older than the version in `other` at `at`. */
 export function isEarlierSlot(held: Uint32Array, from: number, other: Uint32Array, at: number): boolean {
-  const [heldTime, time] = [held[from + 2] ?? 0, other[at + 2] ?? 0];
-  const isEarlier = heldTime < time || (heldTime === time && (held[from + 3] ?? 0) < (other[at + 3] ?? 0));
-  return isEarlier && ((held[from + 7] ?? 0) & damagedFlag) === 0;
+  const [heldTime, time] = [held[from + 2] ?? outOfRange(), other[at + 2] ?? outOfRange()];
+  const isEarlier =
+    heldTime < time ||
+    (heldTime === time && (held[from + 3] ?? outOfRange()) < (other[at + 3] ?? outOfRange()));
+  return isEarlier && ((held[from + 7] ?? outOfRange()) & damagedFlag) === 0;
 }
 
 /** Copies the words of a slot. */
 export function copySlot(source: Uint32Array, from: number, target: Uint32Array, to: number): void {
-  for (let word = 0; word < slotWords; word++) target[to + word] = source[from + word] ?? 0;
+  for (let word = 0; word < slotWords; word++) target[to + word] = source[from + word] ?? outOfRange();
 }
 
 /**
@@ -229,10 +239,10 @@ export function placeSlots(
   let displacement = 0;
   for (let at = 0; at < source.length; at += slotWords) {
     if (source[at + 7] === 0) continue;
-    const home = homeOf(source[at] ?? 0, source[at + 1] ?? 0, partitionBits, capacity);
+    const home = homeOf(source[at] ?? outOfRange(), source[at + 1] ?? outOfRange(), partitionBits, capacity);
     if (home > end) end = home;
     else if (end - home > displacement) displacement = end - home;
-    for (let word = 0; word < slotWords; word++) target[end + word] = source[at + word] ?? 0;
+    for (let word = 0; word < slotWords; word++) target[end + word] = source[at + word] ?? outOfRange();
     end += slotWords;
   }
   return { end, displacement };
@@ -244,7 +254,7 @@ export function packSlots(source: Uint32Array, count: number): Uint32Array {
   let next = 0;
   for (let at = 0; at < source.length; at += slotWords) {
     if (source[at + 7] === 0) continue;
-    for (let word = 0; word < slotWords; word++) packed[next + word] = source[at + word] ?? 0;
+    for (let word = 0; word < slotWords; word++) packed[next + word] = source[at + word] ?? outOfRange();
     next += slotWords;
   }
   return packed;
@@ -260,7 +270,8 @@ export function resizeSlots(
   const kept = Math.min(from, to);
   const resized = new Uint32Array(count * to);
   for (let slot = 0; slot < count; slot++) {
-    for (let word = 0; word < kept; word++) resized[slot * to + word] = packed[slot * from + word] ?? 0;
+    for (let word = 0; word < kept; word++)
+      resized[slot * to + word] = packed[slot * from + word] ?? outOfRange();
   }
   return resized;
 }
@@ -282,7 +293,7 @@ export function findSelected(
   const selectedFlags = expiringFromMs === undefined ? 0 : tombstoneFlag | expiresFlag;
   const fromMs = expiringFromMs ?? 0;
   for (let at = from * slotWords; at < end; at += slotWords) {
-    const flags = words[at + 7] ?? 0;
+    const flags = words[at + 7] ?? outOfRange();
     // Avoids a conditional jump on whether the slot is occupied, which no CPU can predict.
     const isSelected = ((branches[branchIn(words, at)] ?? 0) & (flags >>> 31)) | (flags & selectedFlags);
     if (isSelected !== 0 && wallMsIn(words, at) >= fromMs) return at / slotWords;
@@ -295,7 +306,7 @@ export function findSelected(
  * write intent, or a value without an expiry.
  */
 export function collectableFromMs(words: Uint32Array, at: number): number {
-  const flags = words[at + 7] ?? 0;
+  const flags = words[at + 7] ?? outOfRange();
   if ((flags & tombstoneFlag) !== 0) return isIntentSlot(flags) ? Infinity : wallMsIn(words, at);
   return (flags & expiresFlag) === 0 ? Infinity : Math.max(wallMsIn(words, at), expiryIn(words, at));
 }
@@ -305,9 +316,13 @@ export function areSortedSlots(packed: Uint32Array): boolean {
   let high = 0;
   let low = 0;
   for (let at = 0; at < packed.length; at += slotWords) {
-    const nextHigh = packed[at] ?? 0;
-    const nextLow = packed[at + 1] ?? 0;
-    if ((packed[at + 7] ?? 0) < occupiedFlag || nextHigh < high || (nextHigh === high && nextLow < low)) {
+    const nextHigh = packed[at] ?? outOfRange();
+    const nextLow = packed[at + 1] ?? outOfRange();
+    if (
+      (packed[at + 7] ?? outOfRange()) < occupiedFlag ||
+      nextHigh < high ||
+      (nextHigh === high && nextLow < low)
+    ) {
       return false;
     }
     high = nextHigh;
@@ -332,10 +347,10 @@ export function addSlotRange(words: Uint32Array, at: number, sum: RunningSum, ra
   let beforeHigh = -1;
   let beforeLow = -1;
   for (; at < words.length; at += slotWords) {
-    const flags = words[at + 7] ?? 0;
+    const flags = words[at + 7] ?? outOfRange();
     if (flags === 0) continue;
-    const high = words[at] ?? 0;
-    const low = words[at + 1] ?? 0;
+    const high = words[at] ?? outOfRange();
+    const low = words[at + 1] ?? outOfRange();
     if (high > last.high || (high === last.high && low > last.low)) return -1;
     if (budget.slots <= 0 && (high !== beforeHigh || low !== beforeLow)) return at;
     budget.slots--;

@@ -7,6 +7,7 @@
  * keys are not cached, because one more log read adds little to their cost.
  */
 
+import { outOfRange } from '../../core/errors.ts';
 import { copyShort, equalRanges } from '../../core/bytes.ts';
 import type { KeyBytes } from '../../core/record/key-bytes.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -50,7 +51,7 @@ export class KeyMemory {
     const { source, keyStart, keyLength } = key;
     if (keyLength > keyBytesMax) return;
     if (2 * this.#taken > this.#mask && this.#mask + 1 < this.#slotsMax) this.#grow();
-    const at = this.#slotFor(slots[from] ?? 0, slots[from + 1] ?? 0) * slotWords;
+    const at = this.#slotFor(slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()) * slotWords;
     if (this.#words[at + 5] === 0) this.#taken++;
     this.#setVersion(at, slots, from, keyLength);
     copyShort(source, keyStart, keyLength, this.#bytes, 4 * at + keyOffset);
@@ -74,14 +75,14 @@ export class KeyMemory {
   /** The word offset of the cache slot that holds this version and key, or -1. */
   #find(slots: Uint32Array, from: number, { source, keyStart, keyLength }: KeyBytes): number {
     if (keyLength > keyBytesMax) return -1;
-    const at = this.#slotOf(slots[from] ?? 0, slots[from + 1] ?? 0) * slotWords;
+    const at = this.#slotOf(slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()) * slotWords;
     const words = this.#words;
     if (
       at < 0 ||
       words[at + 2] !== slots[from + 2] ||
       words[at + 3] !== slots[from + 3] ||
       words[at + 4] !== slots[from + 4] ||
-      words[at + 5] !== lengthWord(slots[from + 5] ?? 0, keyLength)
+      words[at + 5] !== lengthWord(slots[from + 5] ?? outOfRange(), keyLength)
     ) {
       return -1;
     }
@@ -90,13 +91,13 @@ export class KeyMemory {
 
   #setVersion(at: number, slots: Uint32Array, from: number, keyLength: number): void {
     const words = this.#words;
-    for (let word = 0; word < 5; word++) words[at + word] = slots[from + word] ?? 0;
-    words[at + 5] = lengthWord(slots[from + 5] ?? 0, keyLength);
+    for (let word = 0; word < 5; word++) words[at + word] = slots[from + word] ?? outOfRange();
+    words[at + 5] = lengthWord(slots[from + 5] ?? outOfRange(), keyLength);
   }
 
   /** Reads a word of the first slot that a lookup of this token probes. `LogIndex.touch` uses this to prefetch the slot. */
   homeWord({ high, low }: Token): number {
-    return this.#words[((low & this.#mask & -ways) + (high & (ways - 1))) * slotWords] ?? 0;
+    return this.#words[((low & this.#mask & -ways) + (high & (ways - 1))) * slotWords] ?? outOfRange();
   }
 
   /** The slot that holds a token, or -1. */
@@ -136,7 +137,7 @@ export class KeyMemory {
     this.#bytes = new Uint8Array(this.#words.buffer);
     for (let at = 0; at < words.length; at += slotWords) {
       if (words[at + 5] === 0) continue;
-      const slot = this.#slotFor(words[at] ?? 0, words[at + 1] ?? 0);
+      const slot = this.#slotFor(words[at] ?? outOfRange(), words[at + 1] ?? outOfRange());
       this.#words.set(words.subarray(at, at + slotWords), slot * slotWords);
     }
   }

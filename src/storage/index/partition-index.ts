@@ -20,7 +20,7 @@
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
-import { assert, StoreError } from '../../core/errors.ts';
+import { assert, outOfRange, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { equalSums, RunningSum, subtractSums, type VersionSum } from '../../core/tree/version-sum.ts';
 import { blockSlots, BlockTimes } from './block-times.ts';
@@ -34,10 +34,13 @@ import {
   entryBytesMax,
   expiresFlag,
   expiryIn,
+  flagsWord,
   homeOf,
   isIntentSlot,
   isTombstoneSlot,
   lowerBound,
+  offsetWord,
+  ordinalsWord,
   packSlots,
   placeSlots,
   readSlot,
@@ -141,7 +144,7 @@ export class PartitionIndex {
 
   /** Like `find`, but takes the token from the encoded slot at `slots[from]`. */
   findWords(slots: Uint32Array, from: number): number {
-    const [high, low] = [slots[from] ?? 0, slots[from + 1] ?? 0];
+    const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
     const at = this.#lowerBound(high, low);
     return this.#holdsToken(at, high, low) ? at / slotWords : -1;
   }
@@ -170,7 +173,7 @@ export class PartitionIndex {
 
   /** Like `insert`, but takes the encoded slot at `slots[from]`. */
   insertWords(slots: Uint32Array, from: number): number {
-    const [high, low] = [slots[from] ?? 0, slots[from + 1] ?? 0];
+    const [high, low] = [slots[from] ?? outOfRange(), slots[from + 1] ?? outOfRange()];
     let at = this.#lowerBound(high, low);
     const isCrowded = at - this.#home(high, low) > displacementMax * slotWords && this.#maySpread();
     if (isCrowded || this.#count + 1 > this.#capacity * loadMax) {
@@ -183,6 +186,7 @@ export class PartitionIndex {
     if (free === this.#words.length) this.#extendSlack();
     if (free > at) this.#words.copyWithin(at + slotWords, at, free);
     copySlot(slots, from, this.#words, at);
+    assert(this.#word(at + flagsWord) !== 0, 'expected a new entry to be marked as occupied');
     this.#addToSum(at);
     this.#tally?.add(slots, from);
     this.#count++;
@@ -341,7 +345,7 @@ export class PartitionIndex {
   }
 
   tokenAt(slot: number): Token {
-    return { high: this.#word(slot * slotWords), low: this.#word(slot * slotWords + 1) };
+    return { high: this.#wordOf(slot, 0), low: this.#wordOf(slot, 1) };
   }
 
   wallMsAt(slot: number): number {
@@ -349,36 +353,36 @@ export class PartitionIndex {
   }
 
   counterAt(slot: number): number {
-    return this.#word(slot * slotWords + 3) & 0xffff;
+    return this.#wordOf(slot, 3) & 0xffff;
   }
 
   checksumAt(slot: number): number {
-    return this.#word(slot * slotWords + 4);
+    return this.#wordOf(slot, 4);
   }
 
   actorAt(slot: number): number {
-    return this.#word(slot * slotWords + 5) & 0xffff;
+    return this.#wordOf(slot, ordinalsWord) & 0xffff;
   }
 
   segmentAt(slot: number): number {
-    return this.#word(slot * slotWords + 5) >>> 16;
+    return this.#wordOf(slot, ordinalsWord) >>> 16;
   }
 
   offsetAt(slot: number): number {
-    return this.#word(slot * slotWords + 6);
+    return this.#wordOf(slot, offsetWord);
   }
 
   lengthAt(slot: number): number {
-    return this.#word(slot * slotWords + 7) & entryBytesMax;
+    return this.#wordOf(slot, flagsWord) & entryBytesMax;
   }
 
   isTombstoneAt(slot: number): boolean {
-    return isTombstoneSlot(this.#word(slot * slotWords + 7));
+    return isTombstoneSlot(this.#wordOf(slot, flagsWord));
   }
 
   /** Whether the version has an expiry time, regardless of whether that time has passed. */
   expiresAt(slot: number): boolean {
-    const flags = this.#word(slot * slotWords + 7);
+    const flags = this.#wordOf(slot, flagsWord);
     return (flags & expiresFlag) !== 0 && !isIntentSlot(flags);
   }
 
@@ -398,16 +402,16 @@ export class PartitionIndex {
 
   /** Whether the version was written through consensus. */
   isAgreedAt(slot: number): boolean {
-    return (this.#word(slot * slotWords + 7) & agreedFlag) !== 0;
+    return (this.#wordOf(slot, flagsWord) & agreedFlag) !== 0;
   }
 
   /** Whether the version is a write intent: a provisional write whose value depends on the outcome of its transaction. */
   isIntentAt(slot: number): boolean {
-    return isIntentSlot(this.#word(slot * slotWords + 7));
+    return isIntentSlot(this.#wordOf(slot, flagsWord));
   }
 
   isDamagedAt(slot: number): boolean {
-    return (this.#word(slot * slotWords + 7) & damagedFlag) !== 0;
+    return (this.#wordOf(slot, flagsWord) & damagedFlag) !== 0;
   }
 
   #addToSum(at: number): void {
@@ -423,6 +427,11 @@ export class PartitionIndex {
   /** A word of the array. Past the end it is zero, which reads as an empty slot. */
   #word(at: number): number {
     return this.#words[at] ?? 0;
+  }
+
+  /** A word of a slot that must exist. */
+  #wordOf(slot: number, word: number): number {
+    return this.#words[slot * slotWords + word] ?? outOfRange();
   }
 
   #occupied(slot: number): number {

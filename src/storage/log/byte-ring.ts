@@ -5,6 +5,8 @@
  * needed, because idle nodes and most stores in tests never need the full capacity.
  */
 
+import { outOfRange } from '../../core/errors.ts';
+
 const firstBytes = 64 * 1024;
 /** Small copies are allocated from shared slabs of this many 32-bit words, as in byte-pool.ts. A larger copy gets its own buffer. */
 const pieceWords = 4 * 1024;
@@ -61,8 +63,8 @@ export class ByteRing {
     const [ring, piece] = [this.#words, this.#piece];
     const from = at >>> 2;
     const room = Math.min(count, this.capacity / 4 - from);
-    for (let index = 0; index < room; index++) piece[target + index] = ring[from + index] ?? 0;
-    for (let index = room; index < count; index++) piece[target + index] = ring[index - room] ?? 0;
+    for (let index = 0; index < room; index++) piece[target + index] = ring[from + index] ?? outOfRange();
+    for (let index = room; index < count; index++) piece[target + index] = ring[index - room] ?? outOfRange();
     return { bytes: this.#pieceBytes, start: 4 * target + before };
   }
 

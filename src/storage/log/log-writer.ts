@@ -15,6 +15,7 @@
 import type { Durability } from '../../core/config.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
+import { logEntriesMax } from '../../core/node-life.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
@@ -121,6 +122,7 @@ export class LogWriter {
     }
     const batchMark = segment.batchMark;
     assert(batchMark !== undefined, 'the active segment must have a batch mark');
+    assert(this.#sequence + batch.count <= logEntriesMax, 'the sequence numbers of this log are used up');
     const isFirst = segment.end === 0;
     const offset = isFirst ? segmentHeaderBytes : segment.end;
     const padding =
@@ -238,6 +240,7 @@ export class LogWriter {
   async #newSegment(): Promise<Segment> {
     const { disk, random, segments, spares, checksum } = this.#options;
     const id = this.#lastId + 1;
+    assert(id <= 0xffff_ffff, 'the segment ids of this log are used up');
     const name = { firstId: id, lastId: id, generation: firstGeneration };
     const path = segmentPath(name);
     const header = { ...name, batchMark: random.below(2 ** 32), sequence: this.#sequence };

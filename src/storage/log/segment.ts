@@ -9,7 +9,7 @@
  * file stays readable until its last reader is done, and is then closed.
  */
 
-import { StoreError } from '../../core/errors.ts';
+import { assert, StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { DiskFile } from '../../ports/disk.ts';
 import { dropKind } from './segment-format.ts';
@@ -99,6 +99,12 @@ export class Segment implements SegmentName {
       if (space.isOwn) this.collectedBytes += length;
       else this.dropBytes += length;
     } else if (!space.isOwn && !space.isTree) this.mayHoldHints = true;
+  }
+
+  /** Accounts for an entry that the index now points to or, if `bytes` is negative, no longer points to. */
+  addLiveBytes(bytes: number): void {
+    this.liveBytes += bytes;
+    assert(this.liveBytes >= 0, 'expected a segment to lose no more live bytes than it has');
   }
 
   /** Whether compaction wrote this segment with live entries only, and all of them are still live. */

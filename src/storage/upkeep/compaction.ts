@@ -16,7 +16,7 @@
  */
 
 import type { Checksum } from '../../core/crc32.ts';
-import { assert } from '../../core/errors.ts';
+import { assert, outOfRange } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import {
   expiryOfEncoded,
@@ -335,8 +335,8 @@ class Compaction {
       const formerLength = table.lengthAt(slot);
       table.relocate(slot, { segmentOrdinal: segment.ordinal, offset: move.to, length });
       space.account(0, length - formerLength);
-      source.liveBytes -= formerLength;
-      segment.liveBytes += length;
+      source.addLiveBytes(-formerLength);
+      segment.addLiveBytes(length);
     }
   }
 }
@@ -405,12 +405,12 @@ class MoveList {
     const words = this.#words;
     const at = index * moveWords;
     return {
-      token: { high: words[at] ?? 0, low: words[at + 1] ?? 0 },
-      from: words[at + 2] ?? 0,
-      to: words[at + 3] ?? 0,
-      length: words[at + 4] ?? 0,
-      segment: words[at + 5] ?? 0,
-      space: words[at + 6] ?? 0,
+      token: { high: words[at] ?? outOfRange(), low: words[at + 1] ?? outOfRange() },
+      from: words[at + 2] ?? outOfRange(),
+      to: words[at + 3] ?? outOfRange(),
+      length: words[at + 4] ?? outOfRange(),
+      segment: words[at + 5] ?? outOfRange(),
+      space: words[at + 6] ?? outOfRange(),
     };
   }
 }

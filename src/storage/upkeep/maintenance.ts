@@ -14,7 +14,7 @@
  */
 
 import type { Checksum } from '../../core/crc32.ts';
-import { errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
+import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -462,6 +462,10 @@ export class Maintenance {
     });
     if (result === undefined) return;
     const { segment, bytesRead } = result;
+    assert(
+      run.every(({ liveBytes }) => liveBytes === 0),
+      'expected compaction to move every live entry before its input is deleted',
+    );
     this.expired.compacted(segment, options.expiryHorizonMs);
     segment.cleanSequence = Math.min(...run.map(({ cleanSequence }) => cleanSequence));
     const replacesHints = run.some((replaced) => this.#mayHoldHints(replaced));

@@ -8,6 +8,7 @@
  * skip staged entries, because a crash could still lose those entries.
  */
 
+import { outOfRange } from '../../core/errors.ts';
 import { equalRanges } from '../../core/bytes.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import type { KeyBytes } from '../../core/record/key-bytes.ts';
@@ -223,11 +224,11 @@ export class StagedRows {
 
   /** The run to which the row at offset `at` belongs. */
   runAt(at: number): StagedRun | undefined {
-    return this.#runs[this.words[at + 13] ?? 0];
+    return this.#runs[this.words[at + 13] ?? outOfRange()];
   }
 
   recordAt(at: number): StoredRecord | undefined {
-    return this.runAt(at)?.run.records[this.words[at + 14] ?? 0];
+    return this.runAt(at)?.run.records[this.words[at + 14] ?? outOfRange()];
   }
 
   /** Returns the offset in `words` of the row with the given token, or -1. */
@@ -236,7 +237,7 @@ export class StagedRows {
     const words = this.words;
     const mask = table.length - 1;
     for (let place = low & mask; ; place = (place + 1) & mask) {
-      const row = table[place] ?? 0;
+      const row = table[place] ?? outOfRange();
       if (row === 0) return -1;
       const at = (row - 1) * rowWords;
       if (words[at + 1] === low && words[at] === high && words[at + 7] !== 0) return at;
@@ -254,7 +255,7 @@ export class StagedRows {
   #link(row: number): void {
     const table = this.#table;
     const mask = table.length - 1;
-    let place = (this.words[row * rowWords + 1] ?? 0) & mask;
+    let place = (this.words[row * rowWords + 1] ?? outOfRange()) & mask;
     while (table[place] !== 0) place = (place + 1) & mask;
     table[place] = row + 1;
   }
