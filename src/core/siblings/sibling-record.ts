@@ -102,7 +102,10 @@ export function joinRecords(
   checksum: Checksum,
   sinceMs = 0,
 ): StoredRecord {
-  const later = compareVersions(left.version, right.version) >= 0 ? left : right;
+  const order = compareVersions(left.version, right.version);
+  const later = order >= 0 ? left : right;
+  // A stub is the same version as its original, so there is nothing to join.
+  if (order === 0 && (left.isStub || right.isStub)) return later;
   const state = joinStates(siblingsOf(left), siblingsOf(right), sinceMs);
   return holdsJust(later, state)
     ? later

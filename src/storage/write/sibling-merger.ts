@@ -15,6 +15,7 @@ import type { Checksum } from '../../core/crc32.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { keyText } from '../../core/record/key-bytes.ts';
+import { compareVersions } from '../../core/record/merge.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
@@ -84,10 +85,13 @@ export class SiblingMerger {
     // purged elsewhere. Ignore that record: the other replicas resend all valid siblings from below the floor.
     const isOutdated = isSettled && !floors.isVouched(partitionOf(record.token, floors.partitions));
     const held = isOutdated ? undefined : found;
+    // A stub (core/record/expired-stub.ts) lists no siblings, but it is the same version as its original, not a deletion of them.
+    if (record.isStub && held !== undefined && compareVersions(record.version, held.version) === 0)
+      return { changed: false, held: held.version };
     const arrived = siblingsOf(record);
     if (held !== undefined && holdsJust(held, joinStates(siblingsOf(held), arrived, sinceMs))) {
       // Replicas that joined the same writes in a different order may have given the result different dots. All adopt the latest dot.
-      const isLater = record.actor === joinedActor && compareDots(record, held) > 0;
+      const isLater = record.actor === joinedActor && compareVersions(record.version, held.version) > 0;
       if (isLater && holdsJust(record, siblingsOf(held))) return await appender.merge(space, record);
       return { changed: false, held: held.version };
     }
@@ -101,7 +105,12 @@ export class SiblingMerger {
       if (path === 'write') throw besideTree();
       return await appender.merge(space, this.#asJoined(record), path);
     }
-    const joined = recordOf(record.key, state, dotOf(state, found?.version.dot), checksum);
+    // Encoding a stub's state anew would give a tombstone, whose fingerprint differs from that of the version on the other replicas.
+    const isStubLatest = record.isStub && (found === undefined || compareDots(record, found) > 0);
+    const joined =
+      isStubLatest && holdsJust(record, state)
+        ? record
+        : recordOf(record.key, state, dotOf(state, found?.version.dot), checksum);
     if (path === 'write') this.#checkRoom(joined, state.siblings.length, found);
     return await appender.merge(space, joined, keepsSiblings && path !== 'return' ? 'handoff' : path);
   }
