@@ -432,3 +432,16 @@ describe('where TLS is optional', () => {
       assert.match(refusal, /^CERTIFICATE_REFUSED /);
     }));
 });
+
+test('a peer can be judged twice, although Node 20 returns its certificate only once', async (context) => {
+  const server = createTlsServer(contextOf('n1'), (socket) => socket.on('error', () => {}).resume());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const { socket, judge } = tlsOf(n2).dial({ id: n1, host: '127.0.0.1', port });
+  context.after(() => [socket.destroy(), server.close()]);
+  await once(socket, 'secureConnect');
+  assert.equal(judge(n1), undefined);
+  context.mock.method(TLSSocket.prototype, 'getPeerX509Certificate', () => undefined);
+  assert.equal(judge(n1), undefined);
+  assert.equal(judge(n3)?.code, 'CERTIFICATE_REFUSED');
+});
