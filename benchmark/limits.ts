@@ -60,9 +60,10 @@ async function measure(node: ProbedNode, load: Load): Promise<readonly string[]>
   );
 }
 
+// The long timeout keeps a busy machine from causing failures.
 const cluster = await ThrowawayCluster.create({
   nodes: 1,
-  settings: { n: 1, r: 1, w: 1, groups: ['{}'], durability: 'never' },
+  settings: { n: 1, r: 1, w: 1, groups: ['{}'], durability: 'never', timing: { requestTimeoutMs: 60_000 } },
 });
 const node = new ProbedNode(dirname(cluster.local.configPath), cluster.node('n1').address.port, [
   `--max-old-space-size=${options.heap}`,

@@ -268,6 +268,8 @@ export const replicaLimits = {
    * deleted keys.
    */
   scanPassesPerPage: 8,
+  /** The maximum number of scan pages that a node reads at once. Each may hold a few values of the maximum size while it is read. */
+  scanPagesAtOnce: 8,
   /**
    * A node remembers how each recent version arrived (by write, hint or repair). This is the number of versions remembered, a power of two.
    * They take 2 MiB, and cover about a second on a busy node.

@@ -21,6 +21,7 @@ import { levelFor } from '../../core/ring/cluster-level.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
+import { copyOf } from '../../core/record/key-bytes.ts';
 import { supersedes } from '../../core/record/merge.ts';
 import { verifyRecord, type StoredRecord } from '../../core/record/record.ts';
 import { presentOwners } from '../../core/ring/placement.ts';
@@ -167,7 +168,7 @@ class PageScan {
     if (this.#failed.size > failedBefore) return await this.read(wanted);
     next = earlier(next, read.next);
     const held = await this.#withoutIntents(merged(read.records, next));
-    return { kind: 'page', entries: held.map(({ key, version }) => ({ key, digest: version })), next };
+    return { kind: 'page', entries: held.map(entryOf), next };
   }
 
   /**
@@ -414,6 +415,11 @@ function merged(records: readonly StoredRecord[], next: Token | undefined): read
     else if (supersedes(record.version, newest[same]?.version)) newest[same] = record;
   }
   return newest;
+}
+
+/** Copies the key and the digest, so that a listing does not keep the values in memory. */
+function entryOf({ key, version: { dot, tombstone, expiresAtMs, checksum } }: StoredRecord): KeyEntry {
+  return { key: copyOf(key), digest: { dot, tombstone, expiresAtMs, checksum } };
 }
 
 function isOfToken(record: StoredRecord | undefined, token: Token): boolean {

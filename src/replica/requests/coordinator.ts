@@ -96,6 +96,9 @@ export class Coordinator implements ClientRequests {
   readonly #ofGroups: CoordinatorOptions['ofGroups'];
   readonly #reads = new RequestQueue<ReadRequest>();
   readonly #writes = new RequestQueue<WriteRequest>();
+  /** The number of scan pages that are being read or are waiting, and the functions that start the waiting ones. */
+  #scans = 0;
+  readonly #waitingScans: (() => void)[] = [];
   #isBeginDue = false;
   /**
    * Resolves once the writes that are waiting for their timestamps have been sent. Later writes wait for this promise, to stay in order.
@@ -179,6 +182,16 @@ export class Coordinator implements ClientRequests {
 
   /** Reads one page of a cluster-wide scan. `own` serves the scan requests that are addressed to this node. */
   async scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
+    if (this.#scans++ >= replicaLimits.scanPagesAtOnce) await new Promise<void>((start) => this.#waitingScans.push(start));
+    try {
+      return await this.#scan(request, own);
+    } finally {
+      this.#scans--;
+      this.#waitingScans.shift()?.();
+    }
+  }
+
+  async #scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
     const untilMs = clock.monotonicNow() + timeoutMs;
