@@ -82,6 +82,8 @@ export const replicaLimits = {
    * that exceeds this limit is written on its own.
    */
   longWriteBytesMax: 8 * mebibyte,
+  /** The maximum total bytes of large reads in flight: a small part of a peer's outbound queue. A larger value is read on its own. */
+  largeFetchBytesMax: 16 * mebibyte,
   /**
    * The maximum time that a large write waits for admission. It is long enough to write out all the request bodies that may be in memory
    * (`bodyBytesInFlightMax`).

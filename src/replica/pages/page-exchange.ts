@@ -15,6 +15,7 @@ import { partitionOf } from '../../core/ring/token.ts';
 import { pagesPerRequest, type GetPagesRequest, type PagesReply } from '../../protocol/page-messages.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { NodeContext } from '../node-context.ts';
+import { LargeFetches } from '../peers/large-fetches.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
 import { pagesOfTree, type PageSources, type TreePages } from './tree-pages.ts';
@@ -44,6 +45,7 @@ export class PageExchange implements PageSources {
   readonly cache = new PageCache();
   readonly limits: PageLimits;
   readonly #options: PageExchangeOptions;
+  readonly #largeFetches = new LargeFetches();
 
   constructor(options: PageExchangeOptions) {
     this.#options = options;
@@ -74,7 +76,13 @@ export class PageExchange implements PageSources {
    * Fetches pages until all are found or all nodes have been tried. Tries the key's replicas first, then all other members, and finally the
    * key's replicas in other regions. Returns the pages that were found. Never rejects.
    */
-  async fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]> {
+  async fetch(tree: TreeName, names: readonly PageName[], valueBytes = 0): Promise<readonly StoredRecord[]> {
+    if (valueBytes === 0) return await this.#fetch(tree, names);
+    await new Promise<void>((start) => this.#largeFetches.enter(valueBytes, start));
+    return await this.#fetch(tree, names).finally(() => this.#largeFetches.leave(valueBytes));
+  }
+
+  async #fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]> {
     const found = new PageMap<StoredRecord>();
     let missing = names;
     for (const { peer, calls } of this.#sources(tree)) {

@@ -50,8 +50,8 @@ export interface PageSources {
   readonly cache: PageCache;
   /** The size limits of new pages. */
   readonly limits: PageLimits;
-  /** Fetches pages that are not in the local store. The result omits unavailable pages. */
-  fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]>;
+  /** Fetches pages that are not in the local store. The result omits unavailable pages. `valueBytes` is the size of the largest of them, if that holds a large value. */
+  fetch(tree: TreeName, names: readonly PageName[], valueBytes?: number): Promise<readonly StoredRecord[]>;
 }
 
 /** The pages of a record whose value is a B+tree; undefined for any other record. */
@@ -70,6 +70,8 @@ export class TreePages implements PageSource {
   #loads = 0;
   #loadedBytes = 0;
   #missingBytes = 0;
+  /** The size of the largest missing page that holds a large value. */
+  #missingValueBytes = 0;
 
   constructor(options: {
     readonly name: TreeName;
@@ -101,6 +103,7 @@ export class TreePages implements PageSource {
         : (this.#sources.cache.get(this.name, name) ?? this.#read(name));
     if (page === undefined) {
       if (!this.#missing.has(name)) this.#missingBytes += pageBytes + bytes;
+      if (bytes > directValueBytesMax) this.#missingValueBytes = Math.max(this.#missingValueBytes, bytes);
       this.#missing.set(name, name);
     } else if (this.#decoded.size < decodedMax && bytes <= cachedValueBytesMax) this.#decoded.set(name, page);
     return page;
@@ -131,11 +134,12 @@ export class TreePages implements PageSource {
     const missing = this.#missing.values();
     const more = this.#behindMissing(Math.min(morePagesMax, 2 ** (++this.#loads - loadsWithoutMore)));
     this.#missing = new PageMap();
-    this.#missingBytes = 0;
+    const valueBytes = this.#missingValueBytes;
+    this.#missingBytes = this.#missingValueBytes = 0;
     const wanted = [...missing, ...more];
     const held = await Promise.all(wanted.map(async (name) => await store.get(this.name, name)));
     const others = wanted.filter((_, index) => held[index] === undefined);
-    const fetched = others.length === 0 ? [] : await this.#sources.fetch(this.name, others);
+    const fetched = others.length === 0 ? [] : await this.#sources.fetch(this.name, others, valueBytes);
     for (const record of [...held, ...fetched]) if (record !== undefined) this.#keep(record);
     return missing.every((name) => this.#decoded.has(name));
   }

@@ -26,6 +26,7 @@ import type { LogStore } from '../../storage/log-store.ts';
 import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { textOf } from '../../../test/support/replica/stage-harness-contract.ts';
 import { readFor } from './client-request.ts';
+import { LargeFetches } from '../peers/large-fetches.ts';
 import { coordinateReads } from './coordinate-read.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { ReadOutcome } from './request-outcomes.ts';
@@ -158,6 +159,7 @@ async function startCoordinator(
         const route = routes.routeOf(read.token);
         coordinateReads(nodeContext, readRepair, {
           reads: [read],
+          largeFetches: new LargeFetches(),
           nodes: nodes ?? routes.takeOrder(route),
           holders: holders ?? route.holders,
           r,

@@ -14,10 +14,12 @@
 import type { NodeId } from '../../core/config.ts';
 import { Fingerprints } from '../../core/record/fingerprint.ts';
 import { compareTimes } from '../../core/hybrid-logical-clock.ts';
+import { limits } from '../../core/limits.ts';
 import { countsOf, inBoth, type Holders } from '../../core/quorum.ts';
 import { readsAsDeleted, type StoredRecord, type Version } from '../../core/record/record.ts';
 import type { HeldRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
+import type { LargeFetches } from '../peers/large-fetches.ts';
 import type { ReadOutcome } from './request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
 import type { ReadRepair } from '../repair/read-repair.ts';
@@ -37,11 +39,17 @@ export interface ReadBatch {
    */
   readonly strict: boolean;
   readonly timeoutMs: number;
-  /** Set if the only read has been admitted for a large record: the deadline of that read, in monotonic time. */
-  readonly largeUntilMs?: number;
+  readonly largeFetches: LargeFetches;
+  /** Set if the only read has been admitted for a large record. */
+  readonly isLarge?: true;
   /** Called once for each read. */
   readonly onOutcome: (read: ReadRequest, outcome: ReadOutcome) => void;
 }
+
+const waitedTooLong = {
+  code: 'OVERLOADED',
+  message: 'the read waited too long behind other reads of large values. Try another node, or retry later',
+} as const;
 
 export function coordinateReads(nodeContext: NodeContext, readRepair: ReadRepair, batch: ReadBatch): void {
   new CoordinatedReads(nodeContext, readRepair, batch).start();
@@ -85,13 +93,13 @@ class CoordinatedReads {
     this.#nodeContext = nodeContext;
     this.#readRepair = readRepair;
     this.#batch = batch;
-    this.#deadlineMs = batch.largeUntilMs ?? nodeContext.clock.monotonicNow() + batch.timeoutMs;
+    this.#deadlineMs = nodeContext.clock.monotonicNow() + batch.timeoutMs;
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: batch.reads,
       nodes: batch.nodes,
       // Don't query extra nodes during a rebalance: a departing replica's reply would not help, and would force reconciliation.
       asksFew: batch.holders.isMoving,
-      records: batch.largeUntilMs === undefined ? 'small' : 'large',
+      records: batch.isLarge === true ? 'large' : 'small',
       deadlineMs: this.#deadlineMs,
       // Keep requesting full records until they arrive, since the overdue node may be the one that was asked for them.
       nextWant: () => (this.#records === undefined ? 'records' : 'fingerprints'),
@@ -129,8 +137,21 @@ class CoordinatedReads {
     const refusal = read.memory?.admit(read.token, bytes);
     if (refusal !== undefined)
       return onOutcome(read, { kind: 'unavailable', ...refusal, answered: 0, required: r });
-    const alone = { ...this.#batch, reads: [read], largeUntilMs: this.#deadlineMs };
-    coordinateReads(this.#nodeContext, this.#readRepair, alone);
+    const { clock } = this.#nodeContext;
+    const { largeFetches } = this.#batch;
+    const end: ReadBatch['onOutcome'] = (_, outcome) => {
+      onOutcome(read, outcome);
+      largeFetches.leave(bytes);
+    };
+    // A client's own timeout includes the wait.
+    const untilMs = this.#deadlineMs + (read.options?.timeoutMs === undefined ? limits.queueWaitMsMax : 0);
+    largeFetches.enter(bytes, () => {
+      const timeoutMs = Math.min(this.#batch.timeoutMs, untilMs - clock.monotonicNow());
+      if (timeoutMs <= 0)
+        return end(read, { kind: 'unavailable', ...waitedTooLong, answered: 0, required: r });
+      const alone = { ...this.#batch, reads: [read], isLarge: true, timeoutMs, onOutcome: end } as const;
+      coordinateReads(this.#nodeContext, this.#readRepair, alone);
+    });
   }
 
   #fingerprintsOf(from: NodeId, { records, unsure }: HeldRecords): Fingerprints {

@@ -182,7 +182,8 @@ export class Coordinator implements ClientRequests {
 
   /** Reads one page of a cluster-wide scan. `own` serves the scan requests that are addressed to this node. */
   async scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
-    if (this.#scans++ >= replicaLimits.scanPagesAtOnce) await new Promise<void>((start) => this.#waitingScans.push(start));
+    if (this.#scans++ >= replicaLimits.scanPagesAtOnce)
+      await new Promise<void>((start) => this.#waitingScans.push(start));
     try {
       return await this.#scan(request, own);
     } finally {

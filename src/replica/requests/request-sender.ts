@@ -25,6 +25,7 @@ import { formerDot, underWayMs } from '../../core/record/former-dot.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { LargeFetches } from '../peers/large-fetches.ts';
 import { ReadRepair } from '../repair/read-repair.ts';
 import type {
   ReadOutcome,
@@ -53,6 +54,7 @@ export type EndOfRequest<Request, Outcome> = (request: Request, outcome: Outcome
 export class RequestSender {
   #nodeContext: NodeContext;
   #readRepair: ReadRepair;
+  readonly #largeFetches = new LargeFetches();
   readonly #actor: string;
   readonly #groupKeys: Pick<GroupKeys, 'has'>;
   #routes: RequestRoutes;
@@ -129,6 +131,7 @@ export class RequestSender {
       const { r, strict, timeoutMs } = this.#settingsOf(together[0]?.options, waitedMs);
       coordinateReads(contextFor(nodeContext, together[0]?.span), this.#readRepair, {
         reads: together,
+        largeFetches: this.#largeFetches,
         nodes: this.#routes.takeOrder(route),
         holders: route.holders,
         r,
