@@ -88,7 +88,8 @@ const quickWordsMax = 64;
 
 /** Makes a read wait for a time slice if the current tick is already long. Many clients may send slow reads at the same moment. */
 function paced(work: Repeated, meter: OperationMeter): Repeated {
-  return (cell) => (meter.isReading && meter.isLimited && isTickLong() ? afterPause(work, cell) : work(cell));
+  return (cell) =>
+    meter.isReading && meter.isOfRealClient && isTickLong() ? afterPause(work, cell) : work(cell);
 }
 
 function* afterPause(work: Repeated, cell: KeyCell): Parts<Reply> {

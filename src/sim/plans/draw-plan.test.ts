@@ -18,6 +18,7 @@ const wanted: readonly Wanted[] = [
   ...[1, 2, 3, 4, 5, 6, 7, 8, 9].map((count): Wanted => [`${count} nodes`, ({ nodes }) => nodes === count]),
   ['more than 9 nodes', ({ nodes }) => nodes > 9],
   ...[1, 2].map((n): Wanted => [`N=${n} on more nodes`, ({ nodes, quorum }) => quorum.n === n && nodes > n]),
+  ['scarce memory', (plan) => plan.isMemoryScarce === true && plan.mixedKeys > 0],
   ['a small limit on hints', ({ hintBytesMax }) => hintBytesMax !== undefined],
   ['store errors in transactions', (plan) => plan.faults.storeErrors && plan.mixedKeys > 0],
   ['workers', ({ workers, scenario }) => workers > 1 || changingMembers.includes(scenario)],

@@ -43,6 +43,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     // Use a forked generator, so that this choice does not change the rest of the plan for existing seeds.
     hintedHandoff: random.fork('hints').below(6) !== 0,
     ...(random.fork('hint limit').below(6) === 0 ? { hintBytesMax: 4_000 } : {}),
+    ...(random.fork('memory').below(5) === 0 ? { isMemoryScarce: true } : {}),
     workload: drawWorkload(random),
     mixedKeys: 0,
     transactionBursts: 10,

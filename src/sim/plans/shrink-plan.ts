@@ -108,6 +108,7 @@ function addSizes(plan: SwarmPlan, add: Add): void {
   }
   for (const mixedKeys of [0, 6, 18])
     if (mixedKeys < plan.mixedKeys) add(`mixedKeys ${mixedKeys}`, { mixedKeys });
+  if (plan.isMemoryScarce === true) add('enough memory', { isMemoryScarce: undefined });
   if (plan.hintBytesMax !== undefined) add('no small limit on hints', { hintBytesMax: undefined });
   if (plan.transactionBursts > 0) add('no marking transactions', { transactionBursts: 0 });
   if (plan.zones > 1) add('one zone', { zones: 1 });

@@ -48,6 +48,8 @@ export interface SwarmPlan {
   readonly hintedHandoff: boolean;
   /** The limit on a node's hints for one replica; the store's own limit if absent. */
   readonly hintBytesMax?: number | undefined;
+  /** Whether the Redis commands of the mixed workload often have to wait for memory (`scarce-memory.ts`). */
+  readonly isMemoryScarce?: boolean | undefined;
   readonly workload: Workload;
   /** The number of keys for the mixed workload (`mixed-load.ts`), which runs alongside the scenario's own workload: 0, or at least 2. */
   readonly mixedKeys: number;

@@ -18,6 +18,7 @@ import { MixedClient, type MixedCluster } from '../clients/mixed-client.ts';
 import { readSettled, sendMixedRequests } from '../clients/mixed-workload.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import { runCommands, SimRedis } from '../clients/sim-redis.ts';
+import { limitMemory } from '../clients/scarce-memory.ts';
 import { StoreErrors } from '../clients/store-errors.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { clockLagMsMax } from '../fault-injector.ts';
@@ -158,6 +159,7 @@ export function connectClients(
   };
   const client = new SimClient({ world, history: new History(), random: random.fork('travel') });
   const frontends = new SimRedis(world, storeErrors);
+  const memoryRandom = random.fork('memory');
   const mayLoseDisk = membersChange || losesDurableBytes(plan);
   return {
     quorum: plan.quorum,
@@ -168,7 +170,9 @@ export function connectClients(
       const node = pickNode();
       const answer = await client.call(node, async (api) => {
         if (node.scope === undefined) return { kind: 'not-sent' } as const;
-        const reply = await runCommands(frontends.sessionAt(api, node.scope), commands);
+        const session = frontends.sessionAt(api, node.scope);
+        if (plan.isMemoryScarce === true) limitMemory(session, world, memoryRandom);
+        const reply = await runCommands(session, commands);
         return { kind: 'reply', reply } as const;
       });
       if (answer.kind === 'reply') return answer.reply;

@@ -27,6 +27,7 @@ const rarePaths = [
   'mixed.set-w1',
   'mixed.locks',
   'fault.storeErrors',
+  'fault.memoryWaits',
   'groups.named',
   'caches.kept',
   'caches.trimmed',

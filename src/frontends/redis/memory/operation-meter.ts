@@ -23,12 +23,14 @@ export interface MeteredRequest {
   readonly order: number;
   /** The bytes that the request's operations have charged. */
   usedBytes: number;
+  /** Set in the simulator, where the real clock must not influence a request. */
+  readonly isSimulated?: boolean;
 }
 
 /** The part of a session that its meters use. */
 export interface MeteredClient {
   readonly protocol: ProtocolVersion;
-  /** The request that is being started. If it is undefined, as in the simulator, memory is not limited. */
+  /** The request that is being started. If it is undefined, memory is not limited. */
   readonly request: MeteredRequest | undefined;
   /** The operations that have been deferred and have not finished, in order. */
   readonly deferred: OperationMeter[];
@@ -73,9 +75,8 @@ export class OperationMeter implements ReadMemory {
     return this.#client.protocol;
   }
 
-  /** Whether the operation runs for a real client, whose memory is limited. */
-  get isLimited(): boolean {
-    return this.#request !== undefined;
+  get isOfRealClient(): boolean {
+    return this.#request !== undefined && this.#request.isSimulated !== true;
   }
 
   get isOverdrawn(): boolean {
