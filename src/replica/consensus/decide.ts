@@ -14,6 +14,7 @@ import { fateOf, historyAfter, isPlainValue, type Fate } from '../../core/record
 import { readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { TimeBounds } from '../../core/time-bounds.ts';
 import { nextTurn } from '../../ports/clock.ts';
+import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
 import { PagesBehind, withPages, type LoadedPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -138,9 +139,10 @@ type States = ReadonlyMap<string, KeyState>;
 function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Decided | 'unfinished' {
   const { nodeContext, dot } = deciding;
   const time = nodeContext.nodeClock.timeBounds();
+  const horizonMs = expiryHorizonMs(nodeContext, time);
   const states = new Map<string, KeyState>();
   for (const { key, promised, pages } of deciding.parts)
-    states.set(key.name, new KeyState(promised, time.earliestMs, pages));
+    states.set(key.name, new KeyState(promised, time.earliestMs, pages, horizonMs));
   const decided: DecidedChange[] = [];
   // Clients identify versions by dots, so each update gets its own dot.
   let counter = dot.counter - changes.length;

@@ -10,6 +10,7 @@ import { encodeTreeValue } from '../../core/pages/tree-value.ts';
 import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
+import { isExpiredBy } from '../../core/record/expired-stub.ts';
 import { compareWritten } from '../../core/record/former-dot.ts';
 import {
   ancestorsMax,
@@ -107,14 +108,16 @@ export class KeyState {
   #dot: Dot | undefined;
   /** The id of the version that created the key's B+tree; undefined if the value is not a tree. */
   readonly #began: Uint8Array | undefined;
+  /** Whether the base expired so long ago that a rewrite stores a tombstone in its place. */
+  readonly #isLongExpired: boolean;
   #isChanged = false;
   /** The value's original write time, if the last update was an import. */
   #written: HlcTime | undefined;
   /** The time at which the value was written, if the last update changed only its expiry (W5). */
   #valueWritten: HlcTime | undefined;
 
-  /** `pages` holds the pages of `promised.newest`, if its value is a B+tree. */
-  constructor(promised: Promised, nowMs: number, pages?: TreePages) {
+  /** `pages` holds the pages of `promised.newest`, if its value is a B+tree. `horizonMs` is the expiry horizon. */
+  constructor(promised: Promised, nowMs: number, pages?: TreePages, horizonMs = 0) {
     const { newest, isUnreadable = false } = promised;
     this.promised = promised;
     this.#began = isUnreadable ? undefined : pages?.value.began;
@@ -122,6 +125,7 @@ export class KeyState {
     this.#isUnreadable = isUnreadable;
     this.#held = isUnreadable ? new UnreadableValue() : heldValueOf(newest, nowMs, pages);
     this.#dot = this.#newest?.version.dot;
+    this.#isLongExpired = newest !== undefined && (newest.isStub || isExpiredBy(newest, horizonMs));
   }
 
   /** The current value; undefined if the key has none. */
@@ -230,7 +234,7 @@ export class KeyState {
   ): { readonly content: Content; readonly pages: readonly (NewPage & Pick<RunPage, 'tree'>)[] } {
     if (!this.isChanged && this.#newest !== undefined) {
       const { value, contentType, expiresAtMs, tombstone, isTree } = this.#newest.version;
-      if (tombstone) return { content: { tombstone }, pages: [] };
+      if (tombstone || this.#isLongExpired) return { content: { tombstone: true }, pages: [] };
       return { content: { value, contentType, expiresAtMs, isTree }, pages: [] };
     }
     if (this.#held === undefined) return { content: { tombstone: true }, pages: [] };

@@ -28,7 +28,8 @@ export function withLateWrite(promised: Promised, late: StoredRecord, checksum: 
     base === undefined || compareTimes(written, writtenOf(base)) >= 0,
     'the write time of a key must not decrease',
   );
-  const fields = { key: late.key, value, contentType, expiresAtMs, tombstone, ...adopted };
+  const content = late.isStub ? { tombstone: true } : { value, contentType, expiresAtMs, tombstone };
+  const fields = { key: late.key, ...content, ...adopted };
   return { ...promised, newest: encodeRecord(fields, checksum) };
 }
 
