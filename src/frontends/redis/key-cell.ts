@@ -256,8 +256,17 @@ export class KeyCell {
       return;
     }
     this.#read();
-    this.#value = value;
+    this.#value = value !== this.#value && value.kind === 'hash' ? value.forCopying() : value;
     this.#changes++;
+  }
+
+  /**
+   * Like `put`, for a hash in which only the expiries of fields have changed. As with `expireAt`, such a change does not undo a delete that
+   * is still a hint.
+   */
+  putExpiries(hash: ValueOf<'hash'>): void {
+    this.put(hash);
+    if (this.#value !== undefined) this.#expiryChanges++;
   }
 
   /** Replaces the bytes of a string, and keeps its content type and expiry. */

@@ -105,12 +105,16 @@ class PartReader {
     return done.result.result;
   }
 
-  /** Yields the parts in order, each in its own time slice. */
-  async *parts(): AsyncGenerator<CollectionPart> {
+  /** Yields the parts in order, each in its own time slice. If most fields of a hash have expired by `nowMs`, those are skipped. */
+  async *parts(nowMs = 0): AsyncGenerator<CollectionPart> {
     let bytes = 0;
     for (let start = 0; ;) {
       await nextSlice();
-      const { part, size } = await this.read((whole) => ({ part: partFrom(whole, start), size: whole.size }));
+      const { part, size } = await this.read((whole) => {
+        if (whole.kind === 'hash' && !(whole.hideExpired(nowMs).isMostlyExpired && whole.size > 0))
+          whole.hideExpired(0);
+        return { part: partFrom(whole, start), size: whole.size };
+      });
       bytes += part.value.length;
       if (bytes > bytesMax) throw tooLong();
       yield part;
@@ -123,7 +127,7 @@ class PartReader {
 async function jsonInParts(reader: PartReader, nowMs: number): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
   let ending: string | undefined;
-  for await (const part of reader.parts()) {
+  for await (const part of reader.parts(nowMs)) {
     const collection = decodeCollection(part);
     if (collection?.kind === 'hash') collection.hideExpired(nowMs);
     const text = collection === undefined ? '[]' : jsonOf(collection);

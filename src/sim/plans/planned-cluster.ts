@@ -67,6 +67,7 @@ export function plannedCluster(
     conditions: plan.conditions,
     ...(network === undefined ? {} : { network }),
     upgrade: plannedUpgrade(world, plan),
+    isAged: world.otherRelease === undefined && world.random.fork('aged').below(2) === 0,
     clockOffsetMs: perMachine(plan.clockOffsetMsMax),
     clockDriftPerMillion: perMachine(plan.clockDriftPerMillionMax),
   });

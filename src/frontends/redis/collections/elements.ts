@@ -67,7 +67,12 @@ export function expectedOfChoice(cell: KeyCell, collection: AnyCollection, count
 }
 
 function contentBytesOf(collection: AnyCollection): number {
-  return collection.isLong ? storedBytes(collection.trees[0]?.pages ?? 0) : 0;
+  const [tree] = collection.isLong ? collection.trees : [];
+  if (tree === undefined) return 0;
+  // The tree of a hash also holds its expired fields.
+  return (
+    storedBytes(tree.pages) * (collection.kind === 'hash' ? collection.size / Math.max(1, tree.length) : 1)
+  );
 }
 
 /** Reserves the heap for holding every element of these collections at once, as sorting or set algebra does. May abort the operation. */

@@ -109,7 +109,7 @@ function expire(cell: KeyCell, words: Words, option: ExpiryOption): Reply {
     applyExpiry(hash, name, expiry);
     return expiry === 'passed' ? replies.deleted : replies.set;
   });
-  if (results.some((result) => result > 0)) putHash(cell, hash, [eventOf(expiry)]);
+  if (results.some((result) => result > 0)) putExpiries(cell, hash, expiry);
   return arrayReply(results.map(integerReply));
 }
 
@@ -122,7 +122,7 @@ function persist(cell: KeyCell, words: Words): Reply {
     hash.expireAt(name, 0);
     return replies.set;
   });
-  if (results.includes(replies.set)) cell.put(hash);
+  if (results.includes(replies.set)) cell.putExpiries(hash);
   return arrayReply(results.map(integerReply));
 }
 
@@ -135,7 +135,7 @@ function getAndExpire(cell: KeyCell, words: Words): Reply {
   if (expiry === undefined) return reply;
   const changed = names.filter((name) => hash.has(name) && hash.expiryOf(name) !== expiry);
   for (const name of changed) applyExpiry(hash, name, expiry);
-  if (changed.length > 0) putHash(cell, hash, [eventOf(expiry)]);
+  if (changed.length > 0) putExpiries(cell, hash, expiry);
   return reply;
 }
 
@@ -157,7 +157,8 @@ function setAndExpire(cell: KeyCell, words: Words): Reply {
     else hash.set(name, values[at] ?? '');
     if (expiry !== undefined) applyExpiry(hash, name, expiry);
   }
-  putHash(cell, hash, ['hset', ...(expiry === undefined ? [] : [eventOf(expiry)])]);
+  cell.put(hash);
+  raiseEvents(cell, hash, ['hset', ...(expiry === undefined ? [] : [eventOf(expiry)])]);
   return integerReply(1);
 }
 
@@ -196,7 +197,11 @@ function eventOf(expiry: NewExpiry): string {
   return expiry === 'passed' ? 'hdel' : expiry === 0 ? 'hpersist' : 'hexpire';
 }
 
-function putHash(cell: KeyCell, hash: Hash, events: readonly string[]): void {
-  cell.put(hash);
+function putExpiries(cell: KeyCell, hash: Hash, expiry: NewExpiry): void {
+  cell.putExpiries(hash);
+  raiseEvents(cell, hash, [eventOf(expiry)]);
+}
+
+function raiseEvents(cell: KeyCell, hash: Hash, events: readonly string[]): void {
   cell.events.push(...events, ...(hash.size === 0 ? ['del'] : []));
 }
