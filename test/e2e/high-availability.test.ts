@@ -1,4 +1,4 @@
-/** The clients and proxies of docs/operations/high-availability.md, all at once, while the node that they use fails. */
+/** Sentinel clients on the client port, and the proxies of docs/operations/high-availability.md, while the node that they use fails. */
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -26,7 +26,7 @@ import {
   startRedisPy,
   startSidekiq,
   type Program,
-} from './failover/documented-clients.ts';
+} from './failover/client-port-clients.ts';
 import { serverPath, startHaproxy, startNginx } from './failover/documented-proxies.ts';
 import { boundMs } from './wait-bound.ts';
 import { repositoryRoot } from './run-command.ts';

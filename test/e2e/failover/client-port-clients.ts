@@ -1,5 +1,5 @@
 /**
- * Runs the client examples from docs/operations/high-availability.md as programs. Each program repeatedly adds the current time to a set
+ * Runs Sentinel clients that use the nodes' client ports as their sentinels. Each program repeatedly adds the current time to a set
  * named after the program, and prints the time once the write is acknowledged. With the queue libraries, a job does the write, using the
  * time at which it was enqueued.
  */
@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 
@@ -16,7 +16,34 @@ import { repositoryRoot } from '../run-command.ts';
 /** The interpreter for which Debian installs `python3-redis`. */
 export const python = '/usr/bin/python3';
 
-const page = readFileSync(join(repositoryRoot, 'docs', 'operations/high-availability.md'), 'utf8');
+/** The settings for the client port. Applications that follow the manual of release 0.3.0 use them, so they must keep working. */
+const examples = {
+  ioredis: `
+const sentinels = [{ host: '10.0.0.1', port: 9001 }, { host: '10.0.0.2', port: 9001 }, { host: '10.0.0.3', port: 9001 }];
+const timeouts = { sentinelCommandTimeout: 1000, socketTimeout: 3000 };
+const redis = new Redis({ name: 'mymaster', sentinels, ...timeouts });
+`,
+  BullMQ: `
+const sentinels = [{ host: '10.0.0.1', port: 9001 }, { host: '10.0.0.2', port: 9001 }, { host: '10.0.0.3', port: 9001 }];
+const timeouts = { sentinelCommandTimeout: 1000, socketTimeout: 12000 };
+const connection = { name: 'mymaster', sentinels, ...timeouts };
+`,
+  'node-redis': `
+const sentinelRootNodes = [{ host: '10.0.0.1', port: 9001 }, { host: '10.0.0.2', port: 9001 }, { host: '10.0.0.3', port: 9001 }];
+const timeouts = { pingInterval: 1000, socket: { socketTimeout: 3000, reconnectStrategy: 100 } };
+const redis = createSentinel({ name: 'mymaster', sentinelRootNodes, sentinelClientOptions: timeouts, nodeClientOptions: timeouts });
+`,
+  'redis-py': `
+nodes = [("10.0.0.1", 9001), ("10.0.0.2", 9001), ("10.0.0.3", 9001)]
+sentinel = Sentinel(nodes, socket_timeout=3, sentinel_kwargs={"socket_timeout": 1})
+redis = sentinel.master_for("mymaster")
+`,
+  Sidekiq: `
+sentinels = [{ host: "10.0.0.1", port: 9001 }, { host: "10.0.0.2", port: 9001 }, { host: "10.0.0.3", port: 9001 }]
+options = { url: "redis://mymaster", sentinels: sentinels, role: :master, network_timeout: 2 }
+Sidekiq.configure_server { |config| config.redis = options }
+`,
+};
 
 /** Replaces the node addresses in an example with 127.0.0.1 and the given ports. */
 export function withPorts(text: string, ports: readonly number[]): string {
@@ -26,10 +53,8 @@ export function withPorts(text: string, ports: readonly number[]): string {
   );
 }
 
-/** The first code block under `heading` in the documentation page, with its addresses replaced. */
-export function exampleOf(heading: string, ports: readonly number[]): string {
-  const [, code] = new RegExp(`^#+ ${heading}\\n[^]*?^\`\`\`\\w+\\n([^]*?)^\`\`\``, 'm').exec(page) ?? [];
-  return withPorts(code ?? assert.fail(`no example for ${heading}`), ports);
+function exampleOf(client: keyof typeof examples, ports: readonly number[]): string {
+  return withPorts(examples[client], ports);
 }
 
 /** A child process whose output is captured. */
@@ -76,7 +101,7 @@ function javascript(name: string, setup: string, write: string): Program {
   return new Program(name, [process.execPath, '--input-type=module', '--eval', code]);
 }
 
-/** Starts one documented client. `change` can edit the example's source before it runs. */
+/** Starts one client. `change` can edit the example's source before it runs. */
 type Start = (
   place: { ports: readonly number[]; folder: string },
   change?: (example: string) => string,

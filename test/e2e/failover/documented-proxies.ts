@@ -8,7 +8,8 @@ import { join } from 'node:path';
 
 import { findProgram } from '../../../scripts/test-environment.mjs';
 import { repositoryRoot } from '../run-command.ts';
-import { exampleOf, Program, withPorts } from './documented-clients.ts';
+import { examplesUnder } from '../../clients/applications.ts';
+import { Program, withPorts } from './client-port-clients.ts';
 
 interface Place {
   readonly ports: readonly number[];
@@ -30,7 +31,10 @@ export function startHaproxy({ ports, folder, port }: Place): Program {
 
 export function startNginx({ ports, folder, port }: Place): Program {
   const file = join(folder, 'nginx.conf');
-  const block = exampleOf('nginx', ports).replace('listen 8080', `listen 127.0.0.1:${port}`);
+  const block = withPorts(examplesUnder('nginx').join(''), ports).replace(
+    'listen 8080',
+    `listen 127.0.0.1:${port}`,
+  );
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (name) => `${name}_temp_path ${name};`,
   );

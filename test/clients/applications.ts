@@ -1,0 +1,94 @@
+/**
+ * The applications of the failover table, one for each client of docs/operations/high-availability.md.
+ *
+ * An application's source is a template in the folder of its language. `{{example 1}}` stands for the first code block under the client's
+ * heading on that page, unchanged. Five times a second, an application adds the current time to a set, and prints `wrote <time>` once that
+ * is acknowledged. With a queue library, a job does the write. An application prints `heard` for each message that its subscriber receives.
+ * If its client can read from replicas, it first makes one such read.
+ */
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+export const languages = ['node', 'python', 'go', 'java', 'ruby'] as const;
+export type Language = (typeof languages)[number];
+
+export interface Application {
+  readonly name: string;
+  readonly language: Language;
+  /** The source files, each with a template `<file>.in`. The first is the main program. */
+  readonly files: readonly [string, ...string[]];
+  /** The packages whose versions the table shows. */
+  readonly packages: readonly string[];
+  /** The key of its set; its name by default. */
+  readonly key?: string;
+  readonly subscribes: boolean;
+  /** Set if it connects to HAProxy, and not to sentinels. */
+  readonly isProxied?: true;
+}
+
+export const applications: readonly Application[] = [
+  { name: 'ioredis', language: 'node', files: ['ioredis.mjs'], packages: ['ioredis'], subscribes: true },
+  { name: 'node-redis', language: 'node', files: ['node-redis.mjs'], packages: ['redis'], subscribes: true },
+  { name: 'BullMQ', language: 'node', files: ['bullmq.mjs'], packages: ['bullmq'], subscribes: true },
+  { name: 'redis-py', language: 'python', files: ['redis_py.py'], packages: ['redis'], subscribes: true },
+  { name: 'Celery', language: 'python', files: ['celery_jobs.py'], packages: ['celery'], subscribes: true },
+  {
+    name: 'django-redis',
+    language: 'python',
+    files: ['django_cache.py'],
+    packages: ['django-redis'],
+    key: ':1:django-redis',
+    subscribes: false,
+  },
+  {
+    name: 'go-redis',
+    language: 'go',
+    files: ['main.go'],
+    packages: ['github.com/redis/go-redis/v9'],
+    subscribes: true,
+  },
+  {
+    name: 'Spring',
+    language: 'java',
+    files: ['Application.java', 'application.properties'],
+    packages: ['spring-boot', 'lettuce-core'],
+    subscribes: true,
+  },
+  {
+    name: 'Jedis',
+    language: 'java',
+    files: ['JedisApplication.java'],
+    packages: ['jedis'],
+    subscribes: true,
+  },
+  { name: 'Sidekiq', language: 'ruby', files: ['sidekiq.rb'], packages: ['sidekiq'], subscribes: false },
+  {
+    name: 'HAProxy',
+    language: 'node',
+    files: ['haproxy.mjs'],
+    packages: ['ioredis'],
+    subscribes: true,
+    isProxied: true,
+  },
+];
+
+/** The code blocks between a heading of the page and the next heading. */
+export function examplesUnder(heading: string): readonly string[] {
+  const page = readFileSync(
+    join(import.meta.dirname, '..', '..', 'docs', 'operations', 'high-availability.md'),
+    'utf8',
+  );
+  const section = page.split(/^##+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? '';
+  return [...section.matchAll(/^```\w+\n([^]*?)^```/gm)].map(([, code = '']) => code);
+}
+
+/** Fills the template of one of an application's files with the page's examples. */
+export function sourceOf({ name, language }: Application, file: string): string {
+  const examples = examplesUnder(name);
+  return readFileSync(join(import.meta.dirname, language, `${file}.in`), 'utf8').replaceAll(
+    /\{\{example (\d)\}\}/g,
+    (_, number: string) => examples[Number(number) - 1] ?? assert.fail(`${name} has no example ${number}`),
+  );
+}

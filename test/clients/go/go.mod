@@ -1,0 +1,10 @@
+module application
+
+go 1.26.0
+
+require (
+	github.com/cespare/xxhash/v2 v2.3.0
+	github.com/redis/go-redis/v9 v9.24.1
+	go.uber.org/atomic v1.12.0
+	golang.org/x/sys v0.50.0
+)

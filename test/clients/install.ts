@@ -1,0 +1,168 @@
+/**
+ * Installs the clients of the failover table from their own registries, and builds the applications. Everything goes below
+ * `node_modules/.cache`, so no root is needed. Sidekiq is the one that the system has.
+ */
+
+import { execFile } from 'node:child_process';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { delimiter, join } from 'node:path';
+import { promisify } from 'node:util';
+
+import { languages, sourceOf, type Application, type Language } from './applications.ts';
+
+/** Whether to use the versions in this folder's manifests, or the newest that the registries have. */
+export type Versions = 'pinned' | 'latest';
+
+export type CommandLine = readonly [string, ...string[]];
+
+export interface InstalledApplication extends Application {
+  readonly command: CommandLine;
+  /** The versions of its `packages`. */
+  readonly versions: readonly string[];
+}
+
+interface Toolchain {
+  /** The file that lists the packages, and the files that go with it. */
+  readonly manifests: readonly string[];
+  install(folder: string, versions: Versions): Promise<unknown>;
+  /** Builds the application whose main file is given, and resolves to its command line. */
+  build(folder: string, file: string): Promise<CommandLine>;
+  versionOf(folder: string, name: string): Promise<string | undefined>;
+}
+
+const cache = join(import.meta.dirname, '..', '..', 'node_modules', '.cache', 'clients');
+const read = (...path: string[]): Promise<string> => readFile(join(...path), 'utf8');
+
+const toolchains: Readonly<Record<Language, Toolchain>> = {
+  node: {
+    manifests: ['package.json'],
+    install: async (folder, versions) => {
+      const { dependencies } = JSON.parse(await read(folder, 'package.json')) as { dependencies: object };
+      const newest = versions === 'latest' ? Object.keys(dependencies).map((name) => `${name}@latest`) : [];
+      await run(
+        folder,
+        'npm',
+        'install',
+        '--prefix',
+        folder,
+        '--ignore-scripts',
+        '--no-audit',
+        '--no-fund',
+        ...newest,
+      );
+    },
+    build: (folder, file) => Promise.resolve([process.execPath, join(folder, file)]),
+    versionOf: async (folder, name) =>
+      (JSON.parse(await read(folder, 'node_modules', name, 'package.json')) as { version: string }).version,
+  },
+  python: {
+    manifests: ['requirements.txt'],
+    install: async (folder, versions) => {
+      const pinned = (await read(folder, 'requirements.txt')).trim().split('\n');
+      const wanted = versions === 'latest' ? pinned.map((line) => line.replace(/==.*/, '')) : pinned;
+      await run(folder, 'python3', '-m', 'venv', 'venv');
+      await run(folder, join(folder, 'venv', 'bin', 'pip'), 'install', ...wanted);
+    },
+    build: (folder, file) =>
+      Promise.resolve([join(folder, 'venv', 'bin', 'python'), '-u', join(folder, file)]),
+    versionOf: (folder, name) =>
+      run(
+        folder,
+        join(folder, 'venv', 'bin', 'python'),
+        '-c',
+        `import importlib.metadata as m; print(m.version("${name}"))`,
+      ),
+  },
+  go: {
+    manifests: ['go.mod', 'go.sum'],
+    install: (folder, versions) =>
+      versions === 'latest'
+        ? run(folder, 'go', 'get', 'github.com/redis/go-redis/v9@latest')
+        : run(folder, 'go', 'mod', 'download'),
+    build: async (folder, file) => {
+      await run(folder, 'go', 'build', '-o', 'application', file);
+      return [join(folder, 'application')];
+    },
+    versionOf: async (folder, name) =>
+      (await run(folder, 'go', 'list', '-m', '-f', '{{.Version}}', name)).slice(1),
+  },
+  java: {
+    manifests: ['pom.xml'],
+    install: (folder, versions) => {
+      const newest =
+        versions === 'latest' ? ['-U', '-Dspring.version=RELEASE', '-Djedis.version=RELEASE'] : [];
+      return run(
+        folder,
+        'mvn',
+        '--batch-mode',
+        'dependency:build-classpath',
+        '-Dmdep.outputFile=classpath',
+        ...newest,
+      );
+    },
+    build: async (folder, file) => {
+      const classpath = [folder, await read(folder, 'classpath')].join(delimiter);
+      await run(folder, 'javac', '-proc:none', '-d', folder, '-cp', classpath, file);
+      const [, inPackage] = /^package (\w+);/.exec(await read(folder, file)) ?? [];
+      const main = [inPackage, file.replace('.java', '')].filter(Boolean).join('.');
+      // These options save CPU time, which all applications share with the nodes.
+      return ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Xmx256m', '-cp', classpath, main];
+    },
+    versionOf: async (folder, name) =>
+      new RegExp(`/${name}-(\\d+\\.\\d+\\.\\d+)`).exec(await read(folder, 'classpath'))?.[1],
+  },
+  ruby: {
+    manifests: [],
+    install: () => Promise.resolve(),
+    build: (folder, file) =>
+      Promise.resolve(['sidekiq', '--require', join(folder, file), '--concurrency', '2']),
+    versionOf: async (folder, name) => /[\d.]+/.exec(await run(folder, name, '--version'))?.[0],
+  },
+};
+
+/** Installs and builds these applications. Pinned packages are installed again only if their manifests have changed. */
+export async function install(
+  chosen: readonly Application[],
+  versions: Versions,
+): Promise<readonly InstalledApplication[]> {
+  const needed = languages.filter((language) => chosen.some((each) => each.language === language));
+  await Promise.all(needed.map((language) => installPackages(language, versions)));
+  return await Promise.all(
+    chosen.map(async (application) => {
+      const { language, files, packages } = application;
+      const [toolchain, folder] = [toolchains[language], join(cache, versions, language)];
+      for (const file of files) await writeFile(join(folder, file), sourceOf(application, file));
+      const found = await Promise.all(packages.map((name) => toolchain.versionOf(folder, name)));
+      return {
+        ...application,
+        command: await toolchain.build(folder, files[0]),
+        versions: found.map((version) => version ?? '?'),
+      };
+    }),
+  );
+}
+
+async function installPackages(language: Language, versions: Versions): Promise<void> {
+  const [toolchain, folder] = [toolchains[language], join(cache, versions, language)];
+  const texts = await Promise.all(
+    toolchain.manifests.map((file) => read(import.meta.dirname, language, file)),
+  );
+  const stamp = JSON.stringify([folder, texts]);
+  if (versions === 'pinned' && (await read(folder, 'installed').catch(() => '')) === stamp) return;
+  await rm(folder, { recursive: true, force: true });
+  await mkdir(folder, { recursive: true });
+  for (const [index, file] of toolchain.manifests.entries())
+    await writeFile(join(folder, file), texts[index] ?? '');
+  await toolchain.install(folder, versions);
+  await writeFile(join(folder, 'installed'), stamp);
+}
+
+/** Resolves to the program's standard output. Rejects with all of its output if it fails. */
+async function run(cwd: string, program: string, ...words: readonly string[]): Promise<string> {
+  try {
+    return (await promisify(execFile)(program, words, { cwd, maxBuffer: 1 << 26 })).stdout.trim();
+  } catch (error) {
+    const { message, stdout = '' } = error as { message: string; stdout?: string };
+    throw new Error(`${message}\n${stdout.slice(-4_000)}`, { cause: error });
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * The Node and Python rows of the table in docs/operations/high-availability.md: current clients with the page's own examples, on a cluster
+ * from `init`. The test asserts recovery. `test/clients/failover-table.ts` measures how long it takes.
+ */
+
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { before, describe, test } from 'node:test';
+
+import { applications } from '../clients/applications.ts';
+import { faults, runCase } from '../clients/failover-case.ts';
+import { install, type InstalledApplication } from '../clients/install.ts';
+import { missing, systemOnly, unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
+import { serverPath } from './failover/documented-proxies.ts';
+import { ownNetworkProblem } from './faults/own-network.ts';
+import { boundMs } from './wait-bound.ts';
+
+function whySkipped(): string | false {
+  const reason =
+    systemOnly ||
+    withoutLinux ||
+    withoutProgram('python3', 'npm') ||
+    (!existsSync(serverPath('haproxy')) && missing('haproxy'));
+  const problem = reason === false ? ownNetworkProblem() : undefined;
+  return problem === undefined ? reason : unsupported(problem);
+}
+
+describe("the manual's clients, with TLS and users", { skip: whySkipped() }, () => {
+  let installed: readonly InstalledApplication[] = [];
+  before(async () => {
+    installed = await install(
+      applications.filter(({ language }) => language === 'node' || language === 'python'),
+      'pinned',
+    );
+  });
+
+  for (const fault of faults) {
+    test(`commands and subscribers resume, and no acknowledged write is lost: ${fault}`, async () => {
+      const outcomes = await runCase({
+        system: 'mini-dynamo',
+        fault,
+        applications: installed,
+        faultMsMin: 0,
+        faultMsMax: boundMs,
+      });
+      assert.equal(outcomes.length, installed.length);
+      for (const { name, failure, lost, log } of outcomes) {
+        assert.equal(failure, undefined, `${name}: ${failure}\n${log}`);
+        assert.equal(lost, 0, `lost writes of ${name}`);
+      }
+    });
+  }
+});
