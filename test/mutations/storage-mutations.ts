@@ -1,8 +1,10 @@
 /** Lines of the store that keep what was acknowledged, and refuse what is damaged. */
 
 import type { Mutation } from './mutation.ts';
+import { uptimeMutations } from './uptime-mutations.ts';
 
 export const storageMutations: readonly Mutation[] = [
+  ...uptimeMutations,
   {
     name: 'sync-before-acknowledge',
     guarantee: 'a write is synced before it is acknowledged',

@@ -23,6 +23,9 @@ test('messages, new subscriptions and invalidations keep flowing when message an
       const [publisher, subscriber, cache] = [connect(from), connect(to), connect(to)];
       const [messages, invalidations] = [pushedTo(subscriber), pushedTo(cache)];
       await cache.ask('HELLO 3');
+      // An unwanted message makes the other node send its first channel filter, before its message numbers wrap.
+      await world.sleep(2 * second);
+      await publisher.ask('PUBLISH unwanted x');
       for (let connection = 0; connection < 7; connection++) {
         await world.sleep(4 * second);
         // Each subscription sends a new channel filter, whose number must count as later than that of the previous filter.

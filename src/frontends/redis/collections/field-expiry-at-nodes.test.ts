@@ -78,3 +78,39 @@ test('a client that caches a hash is notified when one of its fields expires', (
       assert.deepEqual(pushed.splice(0), [['invalidate', [key]]]);
     }
   }));
+
+test('a command that changes only the expiries of fields does not undo a delete that is still a hint', () =>
+  playOnStage({ nodes: 5 }, async (stage) => {
+    const ask = askerOn(stage);
+    const commands = [
+      'HEXPIRE KEY 900 FIELDS 1 f0',
+      'HPEXPIREAT KEY 1 FIELDS 1 f0',
+      'HPERSIST KEY FIELDS 1 f0',
+      'HGETEX KEY EX 900 FIELDS 1 f0',
+      'HGETEX KEY PERSIST FIELDS 1 f0',
+      // A later write of a value does win over the delete.
+      'HSETEX KEY EX 900 FIELDS 1 f0 new',
+    ];
+    const ids = stage.nodes.map(({ id }) => id);
+    const ownersOf = (key: string): readonly string[] => stage.node(1).placementOf(Buffer.from(key)).owners;
+    const owners = ids.filter((id) => ownersOf('k0').includes(id));
+    const others = ids.filter((id) => !owners.includes(id));
+    const [inside = 0, outside = 0] = [owners, others].map(
+      (side) => ids.findIndex((id) => side.includes(id)) + 1,
+    );
+    const keys = Array.from({ length: 500 }, (_, at) => `k${at}`)
+      .filter((key) => owners.every((id) => ownersOf(key).includes(id)))
+      .slice(0, commands.length);
+    for (const [at, key] of keys.entries())
+      assert.equal(await ask(inside, `HSETEX ${key} EX 600 ${fields('f', at === 0 ? 400 : 2)}`), 1);
+    stage.cluster.network.partition(owners, others);
+    await stage.world.sleep(5 * second);
+    for (const key of keys)
+      assert.equal((await stage.node(outside).delete({ key: Buffer.from(key) })).kind, 'stored');
+    await stage.world.sleep(second);
+    for (const [at, key] of keys.entries()) await ask(inside, (commands[at] ?? '').replace('KEY', key));
+    stage.cluster.network.heal();
+    await stage.world.sleep(20 * second);
+    const exist = await Promise.all(keys.map((key) => ask(outside, `EXISTS ${key}`)));
+    assert.deepEqual(exist, [0, 0, 0, 0, 0, 1]);
+  }));
