@@ -315,6 +315,11 @@ export interface NodeApi {
    * True if every member supports transactions. `changeTogether` and `readTogether` then accept keys that are not in the same key group.
    */
   readonly supportsTransactions: boolean;
+  /**
+   * A node with an empty disk starts at the lowest compatibility level, whatever its cluster supports. Resolves once `supportsTransactions`
+   * can be trusted, and rejects with `NOT_READY` if no peer confirms the level in time. Returns undefined if there is nothing to wait for.
+   */
+  confirmLevel(): Promise<void> | undefined;
   /** The name of the key group that contains the key; undefined if the key is not in a group. */
   groupOf(key: Uint8Array): Uint8Array | undefined;
 

@@ -13,7 +13,8 @@ test('clients of a node that has started wait for a majority, and until it serve
     clock: new ManualClock(),
     membersUp: () => 3,
     hasHeardOwner: () => true,
-    awaitsRecord: () => isBehind,
+    isBehind: () => isBehind,
+    awaitsGroups: () => false,
   });
   serving.start({ open: () => void (isOpen = true), close: () => void (isOpen = false) });
   assert.equal(isOpen, false);

@@ -13,6 +13,8 @@
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
+import { StoreError } from '../core/errors.ts';
+import { createDeferred } from '../core/open-promise.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import type { PeerIdentity } from '../ports/transport.ts';
 import { replicaLimits } from './replica-limits.ts';
@@ -29,8 +31,10 @@ interface ServingOptions {
    * an owner.
    */
   readonly hasHeardOwner: () => boolean;
-  /** True if a newer cluster configuration is expected: a peer already uses it, or the cluster is still bootstrapping. */
-  readonly awaitsRecord: () => boolean;
+  /** True if a peer already uses a newer cluster configuration. */
+  readonly isBehind: () => boolean;
+  /** True if the cluster is new, and has yet to enable its key groups. */
+  readonly awaitsGroups: () => boolean;
 }
 
 export class Serving {
@@ -42,6 +46,7 @@ export class Serving {
   #cancelTimer: CancelTimer = () => undefined;
   #hasMetPeers = false;
   #waitsForPeers = false;
+  readonly #firstContact = createDeferred<void>();
 
   constructor(options: ServingOptions) {
     this.#options = options;
@@ -70,6 +75,19 @@ export class Serving {
     return this.#options.membersUp() < quorum || !this.#options.hasHeardOwner();
   }
 
+  /** See `NodeApi.confirmLevel`. */
+  confirmLevel(): Promise<void> | undefined {
+    if (this.#hasMetPeers) return undefined;
+    const { config, isBehind } = this.#options;
+    const check = (): void => {
+      if (!isBehind() && (this.#heard.size > 0 || config().quorum.w === 1)) return;
+      throw new StoreError('NOT_READY', 'this node has yet to learn the configuration of its cluster', {
+        retryable: true,
+      });
+    };
+    return (this.#waitsForPeers ? this.#firstContact.promise : Promise.resolve()).then(check);
+  }
+
   /** Holds client requests during a placement change. */
   pause(): void {
     this.#gate?.close();
@@ -93,13 +111,15 @@ export class Serving {
 
   stop(): void {
     this.#cancelTimer();
+    this.#firstContact.resolve();
   }
 
   #look(): void {
-    const { config, membersUp, hasHeardOwner, awaitsRecord } = this.#options;
+    const { config, membersUp, hasHeardOwner, isBehind, awaitsGroups } = this.#options;
     const { members, quorum } = config();
     const isMajority = this.#heard.size + 1 > members.length / 2 && hasHeardOwner();
-    this.#hasMetPeers = isMajority && membersUp() >= Math.max(quorum.r, quorum.w) && !awaitsRecord();
+    this.#hasMetPeers =
+      isMajority && membersUp() >= Math.max(quorum.r, quorum.w) && !isBehind() && !awaitsGroups();
     if (this.#hasMetPeers) this.#open();
   }
 
@@ -107,6 +127,7 @@ export class Serving {
     this.#cancelTimer();
     if (!this.#waitsForPeers) return;
     this.#waitsForPeers = false;
+    this.#firstContact.resolve();
     this.#gate?.open();
   }
 }

@@ -102,7 +102,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'serving-latest-record',
     guarantee: 'clients of a node that was away wait until it serves the record of the others',
     file: 'src/replica/serving.ts',
-    find: ' && !awaitsRecord();',
+    find: ' && !isBehind() && !awaitsGroups();',
     replace: ';',
     tests: ['src/replica/serving.test.ts'],
   },

@@ -97,6 +97,14 @@ export const interactionMutations: readonly Mutation[] = [
     tests: blocking,
   },
   {
+    name: 'transactions-wait-for-the-level',
+    guarantee: 'a node with an empty disk does not run a transaction command by command',
+    file: 'src/replica/serving.ts',
+    find: 'if (this.#hasMetPeers) return undefined;',
+    replace: 'if (this.#heard.size >= 0) return undefined;',
+    tests: ['src/frontends/redis/transactions/aborted-operations.test.ts'],
+  },
+  {
     name: 'merge-respects-cutoffs',
     guarantee: 'merging a backup revives no cache key whose delete was evicted',
     file: 'src/replica/backup/backup-records.ts',

@@ -22,14 +22,27 @@ import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
 
 /** Plans and runs a call. If `when` is `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
 export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {
-  const plan = planOf(session, call, when);
-  const meter = new OperationMeter(session);
-  const earlier = session.request?.earlierWrites;
+  const request = { meter: new OperationMeter(session), earlier: session.request?.earlierWrites, when };
+  // The compatibility level decides whether a command on several keys is atomic.
+  const { keys, keyAt } = call.command;
+  const confirming = keys !== undefined && keyAt === undefined ? session.node.confirmLevel() : undefined;
+  return confirming?.then(() => planAndRun(session, call, request)) ?? planAndRun(session, call, request);
+}
+
+/** What a call needs of its request. `Session.request` is valid only until the call first waits. */
+interface CallRequest {
+  readonly meter: OperationMeter;
+  readonly earlier: EarlierWrites | undefined;
+  readonly when: 'at once' | undefined;
+}
+
+function planAndRun(session: Session, call: Call, request: CallRequest): Reply | Promise<Reply> {
+  const plan = planOf(session, call, request.when);
   const preparing = plan.kind === 'home' ? undefined : call.command.prepare?.(session, call.words);
   // Plan again after `prepare`: a fetched script may turn out to be read-only.
   return (
-    preparing?.then(() => follow(session, call, planOf(session, call, when), meter, earlier)) ??
-    follow(session, call, plan, meter, earlier)
+    preparing?.then(() => follow(session, call, planOf(session, call, request.when), request)) ??
+    follow(session, call, plan, request)
   );
 }
 
@@ -48,8 +61,7 @@ function follow(
   session: Session,
   call: Call,
   plan: Plan,
-  meter: OperationMeter,
-  earlier: EarlierWrites | undefined,
+  { meter, earlier }: CallRequest,
 ): Reply | Promise<Reply> {
   const { command, words } = call;
   switch (plan.kind) {

@@ -272,6 +272,7 @@ export class MemoryNode implements NodeApi {
 
   /** Set this to false to simulate a cluster in which a member runs an older release. */
   supportsTransactions = true;
+  confirmLevel = (): undefined => undefined;
 
   /** The key group layer, with no groups configured. */
   readonly #grouped = new GroupedKeys({

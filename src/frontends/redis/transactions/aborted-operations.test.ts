@@ -180,3 +180,30 @@ test('an update whose pages could not be fetched in its first round is retried, 
     assert.equal(await pushing, 2_001);
   });
 });
+
+test('a node with an empty disk runs no transaction or script in part before it knows the level of its cluster', () =>
+  playOnStage({ nodes: 3 }, async (stage) => {
+    const redis = new SimulatedRedis(stage.world);
+    const machine = stage.machine(1);
+    machine.replaceDisk();
+    const starting = stage.cluster.startAll(10 * second, [machine]);
+    const script = `"redis.pcall('INCR', KEYS[1]) redis.pcall('INCR', KEYS[2])"`;
+    const replies: Promise<unknown>[] = [];
+    for (let at = 0; replies.length < 60; at++) {
+      await stage.world.sleep(500);
+      const [blind, counting, scripting] = [
+        redis.connect(machine),
+        redis.connect(machine),
+        redis.connect(machine),
+      ];
+      if (blind === undefined || counting === undefined || scripting === undefined) continue;
+      replies.push(
+        transact(blind, `SET a${at} 1`, `SET b${at} 1`),
+        transact(counting, `INCR c${at}`, `INCR d${at}`),
+        scripting.ask(`EVAL ${script} 2 e${at} f${at}`),
+      );
+    }
+    await starting;
+    for (const reply of await Promise.all(replies))
+      assert.match(String(reply), /^(?:OK,OK|1,1|null|-(?:TRYAGAIN|STOPPING|UNKNOWN) [^,]*)$/);
+  }));
