@@ -12,6 +12,7 @@ import {
   type Stage,
 } from '../../../../test/support/replica/stage-harness-contract.ts';
 import { StoreError } from '../../../core/errors.ts';
+import { firstLevel } from '../../../core/ring/cluster-level.ts';
 import { shortPages } from '../../../sim/plans/planned-cluster.ts';
 import type { Store } from '../../../storage/store.ts';
 
@@ -182,15 +183,17 @@ test('an update whose pages could not be fetched in its first round is retried, 
 });
 
 test('a node with an empty disk runs no transaction or script in part before it knows the level of its cluster', () =>
-  playOnStage({ nodes: 3 }, async (stage) => {
+  playOnStage({ foundingLevel: firstLevel }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const machine = stage.machine(1);
+    assert.ok(await stage.cluster.waitUntil(() => stage.node(1).supportsTransactions, 60 * second));
+    stage.slowDown(1, 40);
     machine.replaceDisk();
     const starting = stage.cluster.startAll(10 * second, [machine]);
     const script = `"redis.pcall('INCR', KEYS[1]) redis.pcall('INCR', KEYS[2])"`;
     const replies: Promise<unknown>[] = [];
-    for (let at = 0; replies.length < 60; at++) {
-      await stage.world.sleep(500);
+    for (let at = 0; machine.api?.supportsTransactions !== true; at++) {
+      await stage.world.sleep(10_000);
       const [blind, counting, scripting] = [
         redis.connect(machine),
         redis.connect(machine),
@@ -204,6 +207,7 @@ test('a node with an empty disk runs no transaction or script in part before it 
       );
     }
     await starting;
+    assert.ok(replies.length > 9, 'requests arrive before the level is known');
     for (const reply of await Promise.all(replies))
       assert.match(String(reply), /^(?:OK,OK|1,1|null|-(?:TRYAGAIN|STOPPING|UNKNOWN) [^,]*)$/);
   }));
