@@ -19,6 +19,8 @@ export interface Application {
   readonly language: Language;
   /** The source files, each with a template `<file>.in`. The first is the main program. */
   readonly files: readonly [string, ...string[]];
+  /** The file whose template to use, if that is another application's. */
+  readonly template?: string;
   /** The packages whose versions the table shows. */
   readonly packages: readonly string[];
   /** The key of its set; its name by default. */
@@ -65,10 +67,19 @@ export const applications: readonly Application[] = [
   },
   { name: 'Sidekiq', language: 'ruby', files: ['sidekiq.rb'], packages: ['sidekiq'], subscribes: false },
   {
-    name: 'HAProxy',
+    name: 'ioredis via HAProxy',
     language: 'node',
     files: ['haproxy.mjs'],
     packages: ['ioredis'],
+    subscribes: true,
+    isProxied: true,
+  },
+  {
+    name: 'Celery via HAProxy',
+    language: 'python',
+    files: ['celery_proxied.py'],
+    template: 'celery_jobs.py',
+    packages: ['celery'],
     subscribes: true,
     isProxied: true,
   },
@@ -85,10 +96,12 @@ export function examplesUnder(heading: string): readonly string[] {
 }
 
 /** Fills the template of one of an application's files with the page's examples. */
-export function sourceOf({ name, language }: Application, file: string): string {
+export function sourceOf({ name, language, template }: Application, file: string): string {
   const examples = examplesUnder(name);
-  return readFileSync(join(import.meta.dirname, language, `${file}.in`), 'utf8').replaceAll(
-    /\{\{example (\d)\}\}/g,
-    (_, number: string) => examples[Number(number) - 1] ?? assert.fail(`${name} has no example ${number}`),
-  );
+  return readFileSync(join(import.meta.dirname, language, `${template ?? file}.in`), 'utf8')
+    .replaceAll('{{name}}', name)
+    .replaceAll(
+      /\{\{example (\d)\}\}/g,
+      (_, number: string) => examples[Number(number) - 1] ?? assert.fail(`${name} has no example ${number}`),
+    );
 }

@@ -281,10 +281,9 @@ async function play(given: Case, folder: string): Promise<readonly Outcome[]> {
     master = await site.failOver();
     await allWork('after SENTINEL FAILOVER', boundMs);
   }
-  for (const application of given.applications.filter(({ isProxied }) => isProxied)) {
-    await startHaproxy(folder);
-    all.push(new Observed(application, folder));
-  }
+  const proxied = given.applications.filter(({ isProxied }) => isProxied);
+  if (proxied.length > 0) await startHaproxy(folder);
+  all.push(...proxied.map((application) => new Observed(application, folder)));
   await allWork('before the fault', boundMs);
 
   const faultAtMs = Date.now();

@@ -74,7 +74,7 @@ for (const { name, versions } of installed) {
   );
   const lost = own.reduce((sum, result) => sum + result.lost, 0);
   console.log(
-    `| [${name}](#${name.toLowerCase()}) | ${versions.join(', ')} | ${gaps.join(' | ')} | ${lost} |`,
+    `| [${name}](#${name.toLowerCase().replaceAll(' ', '-')}) | ${versions.join(', ')} | ${gaps.join(' | ')} | ${lost} |`,
   );
 }
 const missed = results.filter(missesBar);

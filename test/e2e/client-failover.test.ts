@@ -29,7 +29,9 @@ describe("the manual's clients, with TLS and users", { skip: whySkipped() }, () 
   let installed: readonly InstalledApplication[] = [];
   before(async () => {
     installed = await install(
-      applications.filter(({ language }) => language === 'node' || language === 'python'),
+      applications.filter(
+        ({ language, isProxied }) => language === 'node' || (language === 'python' && !isProxied),
+      ),
       'pinned',
     );
   });
