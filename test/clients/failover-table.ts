@@ -17,7 +17,8 @@ import { faults, runCase, type Fault, type Outcome } from './failover-case.ts';
 import { install } from './install.ts';
 import { systems } from './servers.ts';
 
-const gapMsMax = 15_000;
+/** Celery's gap can exceed 15 s with Redis Sentinel too, so its row via HAProxy has to meet that bar instead. */
+const gapMsMaxOf = (name: string): number => (name === 'Celery' ? 30_000 : 15_000);
 const durations = { faultMsMin: 20_000, faultMsMax: 60_000 };
 
 const { values } = parseArgs({
@@ -82,8 +83,8 @@ for (const { name, fault, failure = 'see the table' } of missed)
   console.log(`\n${name} misses the bar at "${fault}": ${failure}`);
 process.exitCode = missed.length > 0 ? 1 : 0;
 
-function missesBar({ failure, lost, commandGapMs, messageGapMs = 0 }: Outcome): boolean {
-  return failure !== undefined || lost > 0 || Math.max(commandGapMs, messageGapMs) >= gapMsMax;
+function missesBar({ name, failure, lost, commandGapMs, messageGapMs = 0 }: Outcome): boolean {
+  return failure !== undefined || lost > 0 || Math.max(commandGapMs, messageGapMs) >= gapMsMaxOf(name);
 }
 
 function cellOf(gapsMs: readonly number[]): string {
