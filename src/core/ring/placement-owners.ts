@@ -4,7 +4,7 @@
  * This is a min-cost flow problem: keeping a previous owner costs nothing, and a new owner costs one move. The algorithm starts from the
  * previous owners. It then gives vacant and surplus slots to members that have too few, each time along the cheapest chain of transfers (A
  * gives a slot to B, B gives one to C, and so on). This is the successive shortest path algorithm, so the result has the fewest possible
- * moves. Nearly all chains are a single transfer, and one pass over the partitions handles all of those.
+ * moves. Nearly all chains are a single transfer, and a few passes over the partitions handle all of those.
  *
  * A solution exists whenever no member has more than `partitions` slots and no zone exceeds its limit. To construct one, sort all slots by
  * zone and member, and deal them out to the partitions round-robin (McNaughton's rule, 1959).
@@ -32,7 +32,7 @@ export function assignOwners(options: OwnersOptions): number[][] {
   const assignment = new OwnerAssignment(options);
   // A previous owner that `keepPrevious` dropped can be swapped back in at no cost. Make these free transfers before any that move data.
   if (assignment.keepPrevious()) assignment.balance(0);
-  assignment.moveDirectly();
+  while (assignment.moveDirectly());
   assignment.balance(Number.POSITIVE_INFINITY);
   return assignment.owners;
 }
@@ -79,8 +79,12 @@ class OwnerAssignment {
     return isCrowded;
   }
 
-  /** Fills vacant slots, and moves slots away from members with too many, wherever a single transfer is enough. */
-  moveDirectly(): void {
+  /**
+   * Fills vacant slots, and moves slots away from members with too many, wherever a single transfer is enough. Returns true if it moved one.
+   * A pass moves at most one slot per partition. Otherwise members that join together would own the same partitions, and fail together.
+   */
+  moveDirectly(): boolean {
+    let hasMoved = false;
     for (const partition of this.#options.order) {
       const owners = this.owners[partition] ?? [];
       while (owners.length < this.#options.replicas) {
@@ -91,9 +95,13 @@ class OwnerAssignment {
       const surplus = owners.filter((member) => this.#missingOf(member) < 0);
       for (const from of surplus.sort((left, right) => this.#missingOf(left) - this.#missingOf(right))) {
         const to = this.#mostMissing(partition, from);
-        if (to >= 0) this.#exchange(partition, from, to);
+        if (to < 0) continue;
+        this.#exchange(partition, from, to);
+        hasMoved = true;
+        break;
       }
     }
+    return hasMoved;
   }
 
   /** Moves slots along chains until every member has its share, or until the cheapest chain costs more than `costMax`. */

@@ -462,3 +462,26 @@ test('a table has zones only if some members share a zone and others do not', ()
   assert.equal(place(1).zones, undefined);
   assert.equal(place(4).zones, undefined);
 });
+
+test('after members join together, losing any two members leaves most partitions with a majority', () => {
+  const shape = { partitions: 256, replicas: 3 };
+  for (const [before, after] of [
+    [3, 5],
+    [3, 6],
+    [4, 6],
+    [5, 9],
+  ] as const) {
+    const previous = computePlacement({ ...shape, members: equalMembers(before), epoch: 1 });
+    const members = equalMembers(after);
+    const owners = ownersOf(computePlacement({ ...shape, members, epoch: 2, previous }));
+    for (const [at, { id }] of members.entries()) {
+      for (const other of members.slice(at + 1)) {
+        const shared = owners.filter((each) => each.includes(id) && each.includes(other.id)).length;
+        assert.ok(
+          shared < shape.partitions / 2,
+          `${before} to ${after}: ${id} and ${other.id} share ${shared}`,
+        );
+      }
+    }
+  }
+});
