@@ -143,7 +143,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-key-order',
     guarantee: 'pipelined requests on one key keep their order',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'return this.#queue.allows(next) || this.#waking.startsEarly(next);',
+    find: 'return this.#queue.allows(next) || waking?.startsEarly(next) === true;',
     replace: 'return true;',
     tests: [connections],
   },
