@@ -96,6 +96,7 @@ const planSchema = object({
   // In files without this field, hinted handoff is on.
   hintedHandoff: z.boolean({ error: 'must be true or false' }).default(true),
   hintBytesMax: integer(1, 1 << 30).optional(),
+  isMemoryScarce: z.boolean({ error: 'must be true or false' }).optional(),
   workload: object({
     clients: count,
     operationsPerClient: count,

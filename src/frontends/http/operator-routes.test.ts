@@ -360,6 +360,7 @@ test('/debug/floor shows the tombstone floor, and what holds it back', async (t)
     late_writes_refused: 3,
     collected_keys: 4,
     collected_bytes: 500,
+    blocking_keys: [],
     partitions: [
       { partition: 5, floor_ms: 1_000, leader: 'n1', reason: 'blocked by n3: down 4 h' },
       { partition: 7, floor_ms: 0, leader: 'n2', reason: '' },

@@ -205,10 +205,10 @@ for (const [whose, id, fingerprint, told] of [
 
 test('a release without cluster ids does not remember a node that has an id, is refused, and is told to upgrade', () =>
   withClusters(async ([dialler, outdated]) => {
-    const { latest } = spokenAt(1);
+    const { oldest } = spokenAt(4);
     outdated.options = {
       record: { version: 2, level: 4 },
-      speaks: () => ({ oldest: latest - 1, latest: latest - 1 }),
+      speaks: () => ({ oldest, latest: oldest }),
     };
     await outdated.transport.start(new RecordingHandler());
     const handler = await start(dialler, shop);
