@@ -63,6 +63,8 @@ export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
 /** The state that all runs of an operation share. */
 export interface OperationOfClients {
   readonly way: OperationPath;
+  /** Whether the work never modifies a value, so that it may share decoded values with other operations. */
+  readonly sharesValues: boolean;
   /** The keys that the operation declared up front. */
   readonly keys: readonly Buffer[];
   /** The view of the operation's database. */
@@ -126,7 +128,7 @@ export class OperationCells implements OperationOfCells {
     this.storesFieldExpiries = server.node.storesFieldExpiries;
     this.isWatched = server.monitors.size > 0;
     this.isTrial = way === 'look';
-    this.lastRead = way === 'plain read' ? server.lastRead : undefined;
+    this.lastRead = operation.sharesValues ? server.lastRead : undefined;
     this.#first = this.#cellOf(operation.stored, operation.key, server.database.index);
     this.first = this.#first.cell;
   }

@@ -51,6 +51,8 @@ export interface WantedOperation<Answer = Reply> extends Pick<
   /** The declared keys. `work` receives the cell of the first key. */
   readonly keys: readonly Buffer[];
   readonly work: Repeated<Answer>;
+  /** Set for a dry run that modifies no value. A plain read never does. */
+  readonly sharesValues?: boolean;
   /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
   readonly join?: (() => void) | undefined;
   /** Called if the operation fails because the only record that it uses has no quorum, or because the node is overloaded. */
@@ -138,6 +140,7 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
   readonly server: ServerView;
   readonly sessions: readonly Session[];
   readonly way: OperationPath;
+  readonly sharesValues: boolean;
   readonly keys: readonly Buffer[];
   readonly key: Buffer;
   readonly stored: Uint8Array;
@@ -157,6 +160,7 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
     this.server = server;
     this.sessions = sessions;
     this.way = wanted.keys.length === 0 ? 'no key' : wanted.way;
+    this.sharesValues = this.way === 'plain read' || wanted.sharesValues === true;
     this.keys = wanted.keys;
     this.key = key;
     this.stored = server.database.index === 0 ? key : storedKeyOf(server.database, key);

@@ -72,6 +72,8 @@ export async function takeAtOnce(session: Session, want: Want, meter: OperationM
   const take = (way: OperationPath, [at, key]: readonly [number, Buffer]): Promise<Reply> =>
     runOperation(session.server, [session], {
       way,
+      // Only `XREADGROUP` has a dry run here, which returns before it delivers anything.
+      sharesValues: way === 'look',
       keys: [key],
       options: way === 'change' ? undefined : { memory: meter },
       work: (cell) => {
