@@ -21,6 +21,9 @@ const { clientOutputBytesMax: bytesMax } = clientLimits;
 const pageBytesMin = 256;
 /** The heap that an element takes while a whole collection is encoded at once. */
 const elementHeapBytes = 256;
+/** The heap that a stream entry takes while its page is decoded and converted, and the most that one reader reserves for that. */
+const entryHeapBytes = 1_024;
+const entriesHeapBytesMax = 16 * 2 ** 20;
 const scoreBytes = 8;
 
 /** The result of a read, with a value that is complete and can be sent to a client. */
@@ -71,6 +74,7 @@ class PartReader {
   /** The estimated size of the collection's elements. */
   readonly expectedBytes: number;
   #bytes = 0;
+  #heapBytes = 0;
 
   constructor(pages: TreePages, contentType: string, meter: ReadMeter) {
     this.#pages = pages;
@@ -84,7 +88,13 @@ class PartReader {
   }
 
   require(bytes: number, growing?: 'growing'): void {
-    this.#meter.require(bytes, growing);
+    this.#meter.require(this.#heapBytes + bytes, growing);
+  }
+
+  /** Reserves memory for decoded elements, in addition to the reply. */
+  reserveHeap(bytes: number): void {
+    this.#heapBytes = bytes;
+    this.require(2 * this.expectedBytes);
   }
 
   /** Charges one more piece of the reply. It counts twice, because the pieces are joined at the end. */
@@ -125,6 +135,8 @@ class PartReader {
 }
 
 async function jsonInParts(reader: PartReader, nowMs: number): Promise<Uint8Array> {
+  const entries = await reader.read((whole) => (whole.kind === 'stream' ? whole.size : 0));
+  reader.reserveHeap(Math.min(entries * entryHeapBytes, entriesHeapBytesMax));
   const pieces: Uint8Array[] = [];
   let ending: string | undefined;
   for await (const part of reader.parts(nowMs)) {
