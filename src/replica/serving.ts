@@ -81,9 +81,13 @@ export class Serving {
     const { config, isBehind } = this.#options;
     const check = (): void => {
       if (!isBehind() && (this.#heard.size > 0 || config().quorum.w === 1)) return;
-      throw new StoreError('NOT_READY', 'this node has yet to learn the configuration of its cluster', {
-        retryable: true,
-      });
+      throw new StoreError(
+        'NOT_READY',
+        'this node has yet to learn its cluster configuration from a peer; try again or use another node',
+        {
+          retryable: true,
+        },
+      );
     };
     return (this.#waitsForPeers ? this.#firstContact.promise : Promise.resolve()).then(check);
   }

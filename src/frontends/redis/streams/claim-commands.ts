@@ -15,7 +15,7 @@ import {
   entriesOf,
   consumerNames,
   seeConsumer,
-  seePoll,
+  recordPoll,
   type Delivered,
   type GroupOnKey,
 } from './deliveries.ts';
@@ -245,7 +245,7 @@ class Claimer {
 
   /** Stores the changes. Even a consumer that has claimed nothing has been seen. */
   finish(): void {
-    seePoll(this.#on, this.#name);
+    recordPoll(this.#on, this.#name);
     if (this.#hasChanged) this.#on.cell.put(this.#on.stream);
   }
 

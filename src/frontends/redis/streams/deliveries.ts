@@ -42,7 +42,7 @@ export function looksIdle({ cell, group }: GroupOnKey, name: BinaryText): boolea
 }
 
 /** Records a request that gets no entries. */
-export function seePoll(on: GroupOnKey, name: BinaryText): void {
+export function recordPoll(on: GroupOnKey, name: BinaryText): void {
   if (!looksIdle(on, name)) return;
   seeConsumer(on, name, 'idle');
   on.cell.put(on.stream);

@@ -14,7 +14,7 @@ import {
   deliverNew,
   hasNews,
   looksIdle,
-  seePoll,
+  recordPoll,
   takeBack,
   type GroupOnKey,
 } from './deliveries.ts';
@@ -97,7 +97,7 @@ function readForGroup(words: Words): Want {
     // A dry run only needs to know whether an update is due, so it skips the expensive delivery.
     if (cell.operation.isTrial === true) return { reply: okReply };
     if (!isEmpty) return deliver(cell, { ...on, after }, asked);
-    seePoll(on, consumer);
+    recordPoll(on, consumer);
     return undefined;
   };
   const check: Want['check'] = (cell, at) => {
