@@ -9,7 +9,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareTokens, type Token } from '../core/ring/token.ts';
 import { placeOfEntry } from '../replica/groups/group-scan.ts';
-import type { NodeApi } from '../replica/node-api.ts';
+import type { KeyValueApi } from '../replica/node-api.ts';
 import type { KeyEntry, ScanOutcome, ScanRequest } from '../replica/requests/request-outcomes.ts';
 import { clientLimits } from './client-limits.ts';
 
@@ -21,7 +21,7 @@ const roundPositions = 0xfff00000;
  * position if the time limit was reached.
  */
 export async function scanReadable(
-  node: Pick<NodeApi, 'scan'>,
+  node: Pick<KeyValueApi, 'scan'>,
   request: ScanRequest & { readonly isShown: (entry: KeyEntry) => boolean },
   now: () => number = () => performance.now(),
 ): Promise<ScanOutcome> {

@@ -6,7 +6,7 @@
  */
 
 import { limits } from '../core/limits.ts';
-import type { NodeApi } from '../replica/node-api.ts';
+import type { KeyValueApi } from '../replica/node-api.ts';
 import {
   readFor,
   type KeyRequest,
@@ -27,13 +27,13 @@ export type GatheredRead = ReadRequest & Gathered;
 export type GatheredWrite = WriteRequest & Gathered;
 
 export class RequestGathering {
-  readonly #requests: NodeApi['requests'];
+  readonly #requests: KeyValueApi['requests'];
   readonly #atEndOfTurn: (send: () => void) => unknown;
   readonly #reads: GatheredRead[] = [];
   readonly #writes: GatheredWrite[] = [];
   #isDue = false;
 
-  constructor(requests: NodeApi['requests'], atEndOfTurn: (send: () => void) => unknown = setImmediate) {
+  constructor(requests: KeyValueApi['requests'], atEndOfTurn: (send: () => void) => unknown = setImmediate) {
     this.#requests = requests;
     this.#atEndOfTurn = atEndOfTurn;
   }

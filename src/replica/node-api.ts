@@ -251,10 +251,8 @@ export interface MembersApi {
   giveUp(lost: readonly NodeId[]): Promise<ClusterRecord>;
 }
 
-export interface NodeApi {
-  readonly members: MembersApi;
-  readonly id: NodeId;
-  readonly incarnation: number;
+/** The node's clocks. */
+export interface ClockApi {
   /**
    * The cluster time in milliseconds: the latest time that a majority of the members' clocks have reached. Expiry times are compared with
    * it.
@@ -264,6 +262,10 @@ export interface NodeApi {
   timeBounds(): TimeBounds;
   /** The current time of the hybrid logical clock. It is later than `wallNow` if all clocks ran ahead and were then set back. */
   timestampNow(): number;
+}
+
+/** Reads, plain writes, watches and scans. */
+export interface KeyValueApi {
   /** The batch interface for client requests: all requests of one event-loop tick are submitted in one call. */
   readonly requests: ClientRequests;
   /** `put`, `get` and `delete` send a single request and return a `Promise`. */
@@ -273,15 +275,6 @@ export interface NodeApi {
 
   /** Reads and writes of keys that keep siblings. */
   readonly siblings: SiblingsApi;
-
-  /** Pub/sub. */
-  readonly messages: MessagesApi;
-
-  /** Selects the node that the cluster advertises to clients that need a single address. */
-  readonly naming: NamingApi;
-
-  /** Cache eviction; undefined until `serveCaches` sets it. */
-  caches: CachesApi | undefined;
 
   /**
    * Calls `onNews` as soon as a replica of the key holds a version other than `known`, and again after each later version. Some calls are
@@ -298,13 +291,31 @@ export interface NodeApi {
 
   /** If the read returned a large collection, gives access to its B+tree pages. Returns undefined for any other value. */
   pagesOf(outcome: ReadOutcome): TreePages | undefined;
-  /** The size above which a collection is stored as a B+tree of pages; `Infinity` until every member can read that format. */
-  readonly treesFromBytes: number;
-  /** True once every member can read hashes with per-field expiries. */
-  readonly storesFieldExpiries: boolean;
   /** True if this node acknowledges a write only after its fsync. */
   readonly acknowledgesSynced: boolean;
 
+  /**
+   * Resolves to undefined once W replicas in another region hold the key's current version or a later version. Resolves to a refusal if
+   * this can't be confirmed before the timeout.
+   */
+  reachRegion(
+    request: Pick<RequestOptions, 'timeoutMs'> & { readonly key: Uint8Array },
+  ): Promise<Refusal | undefined>;
+
+  /**
+   * Lists keys starting at a token, reading each partition from R of its replicas. `limit` is a soft limit: a page may contain many more
+   * keys, and may be empty even though another page follows.
+   */
+  scan(request: ScanRequest): Promise<ScanOutcome>;
+  /**
+   * Lists the top-level key prefixes in the cluster, with estimated key counts. The counts come from in-memory indexes, except for keys in
+   * key groups, whose records are read from disk.
+   */
+  branches(): Promise<BranchList>;
+}
+
+/** Atomic updates and snapshot reads, and what the frontends must know to plan them. */
+export interface UpdateApi {
   /** An atomic read-modify-write of one key, by consensus among its replicas. */
   change<Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>>;
   /** An atomic update of several keys. */
@@ -327,37 +338,15 @@ export interface NodeApi {
   isFree(key: Uint8Array): boolean;
   /** True if this node is a replica of the key and all writes of the key need consensus. An atomic update is then as fast as a write. */
   isUnderConsensus(key: Uint8Array): boolean;
-  /**
-   * Resolves to undefined once W replicas in another region hold the key's current version or a later version. Resolves to a refusal if
-   * this can't be confirmed before the timeout.
-   */
-  reachRegion(
-    request: Pick<RequestOptions, 'timeoutMs'> & { readonly key: Uint8Array },
-  ): Promise<Refusal | undefined>;
 
-  /**
-   * Lists keys starting at a token, reading each partition from R of its replicas. `limit` is a soft limit: a page may contain many more
-   * keys, and may be empty even though another page follows.
-   */
-  scan(request: ScanRequest): Promise<ScanOutcome>;
-  /**
-   * Lists the top-level key prefixes in the cluster, with estimated key counts. The counts come from in-memory indexes, except for keys in
-   * key groups, whose records are read from disk.
-   */
-  branches(): Promise<BranchList>;
+  /** The size above which a collection is stored as a B+tree of pages; `Infinity` until every member can read that format. */
+  readonly treesFromBytes: number;
+  /** True once every member can read hashes with per-field expiries. */
+  readonly storesFieldExpiries: boolean;
+}
 
-  readonly local: LocalInspection;
-  readonly operator: OperatorApi;
-  health(): Health;
-  readiness(): Readiness;
-  ring(): RingStatus;
-  placementOf(key: Uint8Array): KeyPlacement;
-  hints(): HintStatus;
-  /** The status of tombstone GC: each partition's stability floor, and the reason if it is blocked. */
-  floor(): FloorStatus;
-  antiEntropy(): AntiEntropyStatus;
-  peers(): readonly PeerStatus[];
-  storage(): StoreStatus;
+/** Admission control, as the frontends' connections see it. */
+export interface AdmissionApi {
   /** The client requests in flight and queued, and the concurrency limit. */
   admission(): AdmissionStatus;
   /** True if so many requests are queued that frontends should stop reading from connections with a pending request. */
@@ -369,8 +358,40 @@ export interface NodeApi {
    * not be executed, because the client may since have written a newer value through another node.
    */
   isLeftBehind(client: WaitingClient): boolean;
+}
+
+/** The node's status, for monitoring and diagnosis. It never contacts another node. */
+export interface StatusApi {
+  health(): Health;
+  readiness(): Readiness;
+  ring(): RingStatus;
+  placementOf(key: Uint8Array): KeyPlacement;
+  hints(): HintStatus;
+  /** The status of tombstone GC: each partition's stability floor, and the reason if it is blocked. */
+  floor(): FloorStatus;
+  antiEntropy(): AntiEntropyStatus;
+  peers(): readonly PeerStatus[];
+  storage(): StoreStatus;
   /** The latencies of client requests since this node started. */
   readonly durations: Pick<RequestDurations, 'read' | 'write' | 'change'>;
   /** The values of all counters since this node started, by name. */
   counters(): Readonly<Record<string, number>>;
+}
+
+/** All roles of a node. A caller that needs only one role depends on that role's interface. */
+export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi, StatusApi {
+  readonly id: NodeId;
+  readonly incarnation: number;
+  readonly members: MembersApi;
+  readonly local: LocalInspection;
+  readonly operator: OperatorApi;
+
+  /** Pub/sub. */
+  readonly messages: MessagesApi;
+
+  /** Selects the node that the cluster advertises to clients that need a single address. */
+  readonly naming: NamingApi;
+
+  /** Cache eviction; undefined until `serveCaches` sets it. */
+  caches: CachesApi | undefined;
 }

@@ -8,13 +8,13 @@
 import { formatDuration } from '../core/duration-text.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { LogFields, Observer } from '../ports/observer.ts';
-import type { NodeApi } from '../replica/node-api.ts';
+import type { StatusApi } from '../replica/node-api.ts';
 import { BackgroundTask } from '../replica/background-task.ts';
 import { programLimits } from '../program/program-limits.ts';
 
 export interface ServiceLogOptions {
   /** Returns the running node, or undefined during an in-process restart. */
-  readonly node: () => Pick<NodeApi, 'readiness' | 'counters'> | undefined;
+  readonly node: () => Pick<StatusApi, 'readiness' | 'counters'> | undefined;
   readonly clock: Clock;
   readonly observer: Observer;
 }
@@ -72,7 +72,7 @@ export class ServiceLog {
     this.#lookAtFailures(serving.counters(), readiness.message, nowMs);
   }
 
-  #lookAtReadiness(readiness: ReturnType<NodeApi['readiness']>, nowMs: number): void {
+  #lookAtReadiness(readiness: ReturnType<StatusApi['readiness']>, nowMs: number): void {
     const { ready, read, write, message } = readiness;
     if (!ready) {
       this.#readySinceMs = undefined;
@@ -97,7 +97,7 @@ export class ServiceLog {
     this.#log('info', 'node.ready', isFirst ? 'read and write quorums are available' : again);
   }
 
-  #lookAtFailures(counters: ReturnType<NodeApi['counters']>, state: string, nowMs: number): void {
+  #lookAtFailures(counters: ReturnType<StatusApi['counters']>, state: string, nowMs: number): void {
     const sinceLineMs = nowMs - (this.#failingToldMs ?? -Infinity);
     if (sinceLineMs < programLimits.failureLineMs) return;
     const fresh = this.#failuresToTell(counters);
@@ -119,7 +119,7 @@ export class ServiceLog {
   }
 
   /** The number of failures since the last call, by kind. */
-  #failuresToTell(counters: ReturnType<NodeApi['counters']>): Readonly<Record<string, number>> {
+  #failuresToTell(counters: ReturnType<StatusApi['counters']>): Readonly<Record<string, number>> {
     const fresh: Record<string, number> = {};
     for (const [kind, names] of Object.entries(failures)) {
       const count = names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);

@@ -3,7 +3,7 @@
 import { StoreError } from '../../core/errors.ts';
 import { storedBytes } from '../../core/pages/tree-value.ts';
 import { sizeText } from '../../core/size-text.ts';
-import type { NodeApi } from '../../replica/node-api.ts';
+import type { KeyValueApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 import { restIsAway, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { clientLimits } from '../client-limits.ts';
@@ -46,7 +46,7 @@ export interface WholeValueOptions {
  * value exceeds the client output limit, and `QUORUM_NOT_MET` if a page cannot be fetched.
  */
 export async function withWholeValue(
-  node: Pick<NodeApi, 'pagesOf'>,
+  node: Pick<KeyValueApi, 'pagesOf'>,
   outcome: ReadOutcome,
   { accept, nowMs, meter }: WholeValueOptions,
 ): Promise<ShownRead> {

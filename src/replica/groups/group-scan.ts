@@ -12,7 +12,7 @@ import type { KeyFilter } from '../../core/key-branch.ts';
 import { limits } from '../../core/limits.ts';
 import { beginsWith, keyBytes } from '../../core/record/key-bytes.ts';
 import { compareTokens, tokenOf, type Token } from '../../core/ring/token.ts';
-import type { NodeApi } from '../node-api.ts';
+import type { KeyValueApi } from '../node-api.ts';
 import type {
   KeyEntry,
   ReadOutcome,
@@ -37,7 +37,7 @@ export type GroupRead =
   | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 
 export interface GroupScanOptions {
-  readonly records: Pick<NodeApi, 'scan'>;
+  readonly records: Pick<KeyValueApi, 'scan'>;
   readonly keys: GroupKeys;
   readonly read: (group: Uint8Array, options: RequestOptions) => Promise<GroupRead>;
 }

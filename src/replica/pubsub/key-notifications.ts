@@ -162,19 +162,8 @@ export class KeyNews {
     };
   }
 
-  /** Wraps `requests` so that written keys are reported to the interested nodes, and keys that are read are reported to `usedKeys`. */
-  telling(requests: ClientRequests): ClientRequests {
-    return {
-      get: (reads) => {
-        const { usedKeys } = this;
-        requests.get(usedKeys === undefined ? reads : reads.map((read) => notingUse(read, usedKeys)));
-      },
-      put: (writes) => requests.put(this.isWanted ? writes.map((write) => this.#noted(write)) : writes),
-      flushAfter: (work) => requests.flushAfter(work),
-    };
-  }
-
-  #noted(write: WriteRequest): WriteRequest {
+  /** Returns a copy of the write that notifies the interested nodes once it may have taken effect. */
+  withNotification(write: WriteRequest): WriteRequest {
     return writeToldTo(write, (outcome) => {
       const { tombstone = false, expiresAtMs = 0 } = write;
       if (outcome.kind !== 'refused') this.#tell([[keyText(write), tombstone ? null : expiresAtMs]]);
@@ -329,6 +318,31 @@ export class KeyNews {
     if (!isNext) this.#missed(node);
     this.#floorsMs.set(node, this.#floorMs);
     this.#pass(changed);
+  }
+}
+
+/** Reports written keys to the interested nodes, and keys that are read to `KeyNews.usedKeys`. */
+export class NotifyingRequests implements ClientRequests {
+  readonly #news: KeyNews;
+  readonly #next: ClientRequests;
+
+  constructor(news: KeyNews, next: ClientRequests) {
+    this.#news = news;
+    this.#next = next;
+  }
+
+  get(reads: readonly ReadRequest[]): void {
+    const { usedKeys } = this.#news;
+    this.#next.get(usedKeys === undefined ? reads : reads.map((read) => notingUse(read, usedKeys)));
+  }
+
+  put(writes: readonly WriteRequest[]): void {
+    const news = this.#news;
+    this.#next.put(news.isWanted ? writes.map((write) => news.withNotification(write)) : writes);
+  }
+
+  flushAfter(work: () => void): void {
+    this.#next.flushAfter(work);
   }
 }
 

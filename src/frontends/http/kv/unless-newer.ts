@@ -15,7 +15,7 @@ import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import { compareWritten } from '../../../core/record/former-dot.ts';
 import { badRequest } from '../../../core/errors.ts';
 import type { StoredRecord } from '../../../core/record/record.ts';
-import type { NodeApi } from '../../../replica/node-api.ts';
+import type { KeyValueApi } from '../../../replica/node-api.ts';
 import {
   newestOf,
   type PutRequest,
@@ -32,7 +32,7 @@ export type FormerOutcome =
   /** The key has exactly this version, or a delete found no value. */
   | ({ readonly kind: 'same'; readonly dot: Dot | undefined } & Replicas);
 
-export interface FormerWriter extends Pick<NodeApi, 'get' | 'put' | 'delete'> {
+export interface FormerWriter extends Pick<KeyValueApi, 'get' | 'put' | 'delete'> {
   /** Whether the stored record already includes the value being restored. Without this function, timestamps decide whether to write. */
   readonly isKnownTo?: (held: StoredRecord) => boolean;
 }

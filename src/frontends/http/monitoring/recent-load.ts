@@ -4,7 +4,7 @@
  * The node's other load metrics are cumulative since startup, so they do not show recent changes.
  */
 
-import type { NodeApi } from '../../../replica/node-api.ts';
+import type { StatusApi } from '../../../replica/node-api.ts';
 
 /** The sampling interval. `samplesMax` samples cover five minutes, which is enough to show a recent change in load. */
 export const sampleMs = 5_000;
@@ -20,7 +20,7 @@ const operationCounters = [
 ];
 
 /** The number of client key requests that the node has served since startup. */
-export function operationsOf(node: Pick<NodeApi, 'counters'>): number {
+export function operationsOf(node: Pick<StatusApi, 'counters'>): number {
   const counters = node.counters();
   return operationCounters.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
 }
@@ -45,14 +45,14 @@ export interface RecentFigures {
 }
 
 export class RecentLoad {
-  readonly #node: Pick<NodeApi, 'counters' | 'durations'>;
+  readonly #node: Pick<StatusApi, 'counters' | 'durations'>;
   readonly #now: () => number;
   readonly #timer: NodeJS.Timeout;
   readonly #samples: { readonly requests: number; readonly answerMs: number | null }[] = [];
   #before: Totals;
 
   /** Takes a sample every few seconds, until `stop`. `now` is a monotonic clock. */
-  constructor(node: Pick<NodeApi, 'counters' | 'durations'>, now = () => performance.now()) {
+  constructor(node: Pick<StatusApi, 'counters' | 'durations'>, now = () => performance.now()) {
     this.#node = node;
     this.#now = now;
     this.#before = this.#totals();

@@ -10,7 +10,7 @@
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import type { NodeApi } from '../../../replica/node-api.ts';
+import type { AdmissionApi } from '../../../replica/node-api.ts';
 
 /** The diagnostics channel on which Node.js publishes every accepted connection, whatever its protocol. */
 const acceptChannel = 'net.server.socket';
@@ -23,7 +23,7 @@ export class StallBacklog {
   /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
   drained = 0;
 
-  constructor(node: Pick<NodeApi, 'followStalls'>) {
+  constructor(node: Pick<AdmissionApi, 'followStalls'>) {
     node.followStalls((stalls) => {
       if (stalls > this.drained) void this.#drain(stalls);
     });

@@ -3,7 +3,7 @@
  * Redis, since Predis reads them by position.
  */
 
-import type { NodeApi } from '../../../replica/node-api.ts';
+import type { StatusApi } from '../../../replica/node-api.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { idOf, reachable, type ClientRoute } from '../cluster/member-address.ts';
 import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../reply.ts';
@@ -29,11 +29,11 @@ export function addressReply(named: ClusterMember | undefined, client: ClientRou
 }
 
 /** Whether any worker of another node is up. */
-export function isUp(node: Pick<NodeApi, 'peers'>, { ids }: ClusterMember): boolean {
+export function isUp(node: Pick<StatusApi, 'peers'>, { ids }: ClusterMember): boolean {
   return node.peers().some((peer) => peer.up && ids.includes(peer.id));
 }
 
-export function sentinelFlags(node: Pick<NodeApi, 'peers'>, member: ClusterMember): string {
+export function sentinelFlags(node: Pick<StatusApi, 'peers'>, member: ClusterMember): string {
   return isUp(node, member) ? 'sentinel' : 'sentinel,s_down,disconnected';
 }
 

@@ -1,0 +1,108 @@
+/** Builds the components of a node that outlive its tenures. */
+
+import { GroupKeys } from '../core/groups/group-keys.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { NodeCondition } from '../protocol/messages.ts';
+import { ArrivalMemory } from './arrival-memory.ts';
+import { ClosedTimestamp, WritesUnderWay } from './floor/floor-promise.ts';
+import type { Membership } from './members/membership.ts';
+import type { NodeNaming } from './naming/node-naming.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { Counters } from './operator/counters.ts';
+import { hedgingOf } from './peers/hedge-pacing.ts';
+import { HintAdmission } from './peers/hint-admission.ts';
+import { LeaseKeeper } from './peers/lease-keeper.ts';
+import type { NodeClock } from './peers/node-clock.ts';
+import type { PeerLiveness } from './peers/peer-liveness.ts';
+import { RequestAge } from './peers/request-age.ts';
+import { createMessaging } from './pubsub/node-messaging.ts';
+import { refusalReply, regionsOf } from './regions/node-regions.ts';
+import { RequestPipeline } from './request-pipeline.ts';
+import { Serving } from './serving.ts';
+import { peersOf, type LastingParts, type Tenure, type Terms } from './tenure.ts';
+
+interface Dependencies {
+  readonly clock: Clock;
+  readonly nodeClock: NodeClock;
+  readonly observer: Counters;
+  readonly liveness: PeerLiveness;
+  readonly naming: Pick<NodeNaming, 'tell'>;
+  readonly tenure: () => Tenure;
+  readonly membership: () => Membership;
+  readonly pipeline: () => RequestPipeline;
+  readonly condition: () => NodeCondition;
+}
+
+export function createLastingParts(
+  options: NodeOptions,
+  { config }: Terms,
+  dependencies: Dependencies,
+): LastingParts {
+  const { identity, store, random, checksum, members } = options;
+  const { clock, nodeClock, observer, liveness, naming, tenure, membership, pipeline, condition } =
+    dependencies;
+  const { health, suspicion, heartbeat } = liveness;
+  const writesUnderWay = new WritesUnderWay();
+  const serving = createServing(dependencies);
+  const { messages, keyWatch } = createMessaging(options, {
+    ...{ clock, observer, nodeClock, health, suspicion },
+    peers: () => peersOf(tenure().config),
+    ownersOf: (token) => pipeline().coordinator.holdersOf(token).owners,
+  });
+  const regions = regionsOf(options, {
+    ...{ clock, observer, nodeClock, heartbeat },
+    condition: () => ({ ...condition(), ...naming.tell() }),
+    present: () => ({ membership: membership(), tenure: tenure() }),
+  });
+  return {
+    incarnation: identity.incarnation,
+    lifeBeganAtMs: clock.monotonicNow(),
+    store,
+    clusterFile: members.file,
+    transport: options.transport,
+    clock,
+    nodeClock,
+    random,
+    checksum,
+    siblingKeys: store.siblingKeys,
+    homes: store.homes,
+    regions,
+    observer,
+    health,
+    suspicion,
+    hedging: hedgingOf(config.timing, suspicion),
+    hintAdmission: new HintAdmission(),
+    writesUnderWay,
+    closedTimestamp: new ClosedTimestamp({ config, identity, store, clock, nodeClock, writesUnderWay }),
+    leases: new LeaseKeeper(clock, config.timing, (peer) => health.msWithout(peer, clock.monotonicNow())),
+    messages,
+    keyWatch,
+    groupKeys: new GroupKeys(store.siblingKeys),
+    arrivals: new ArrivalMemory(config.members.map(({ id }) => id)),
+    requestAge: new RequestAge(),
+    serving,
+    agreement: RequestPipeline.agreementOf(pipeline),
+    isUp: liveness.isUp,
+    silentMs: (peer) => heartbeat.stalledMs(peer),
+    onRumours: (...rumours) => [heartbeat, regions].forEach((each) => each.onRumours(...rumours)),
+    condition: () => ({ ...condition(), ...nodeClock.tellConfirmed(), ...naming.tell() }),
+    onPeerLog: options.onPeerLog,
+    tracing: options.tracing,
+    otherEpochs: {
+      hearOfLater: (peer) => membership().hearOfLater(peer),
+      keep: (from, frame) => serving.keepEarly(from, frame),
+      answer: (request) => membership().answer(request).catch(refusalReply),
+    },
+  };
+}
+
+function createServing({ clock, nodeClock, liveness, tenure, pipeline }: Dependencies): Serving {
+  return new Serving({
+    config: () => tenure().config,
+    clock,
+    membersUp: () => tenure().config.members.filter((member) => liveness.isUp(member.id)).length,
+    hasHeardOwner: () => nodeClock.hasHeardOwner,
+    isBehind: () => peersOf(tenure().config).some((peer) => liveness.isBehind(peer)),
+    awaitsGroups: () => pipeline().groups.areAwaited,
+  });
+}

@@ -1,0 +1,144 @@
+/** Reports a node's status: to operators, and to its peers in heartbeats. */
+
+import type { NodeId } from '../../core/config.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import type { NodeCondition } from '../../protocol/messages.ts';
+import type { StoreStatus } from '../../storage/store.ts';
+import type { Membership } from '../members/membership.ts';
+import type {
+  FloorStatus,
+  Health,
+  HintStatus,
+  KeyPlacement,
+  PeerStatus,
+  RingStatus,
+  StatusApi,
+} from '../node-api.ts';
+import type { PeerLiveness } from '../peers/peer-liveness.ts';
+import type { AntiEntropyStatus } from '../repair/anti-entropy-status.ts';
+import type { RequestPipeline } from '../request-pipeline.ts';
+import { peersOf, type LastingParts, type Tenure } from '../tenure.ts';
+import {
+  conditionOfStore,
+  hintStatusOf,
+  keyPlacementOf,
+  peerStatusOf,
+  problemOfStorage,
+  recordsToHandOver,
+  ringStatusOf,
+} from './node-status.ts';
+import { readinessOf, type Readiness } from './readiness.ts';
+
+interface ReporterParts {
+  readonly lasting: LastingParts;
+  readonly liveness: PeerLiveness;
+  readonly tenure: () => Tenure;
+  readonly membership: () => Membership;
+  readonly pipeline: () => RequestPipeline;
+  readonly isStopping: () => boolean;
+}
+
+export class StatusReporter implements StatusApi {
+  readonly #parts: ReporterParts;
+  readonly #lasting: LastingParts;
+  readonly #tenure: () => Tenure;
+
+  constructor(parts: ReporterParts) {
+    this.#parts = parts;
+    this.#lasting = parts.lasting;
+    this.#tenure = parts.tenure;
+  }
+
+  health(): Health {
+    return problemOfStorage(this.storage()) ?? this.#lasting.nodeClock.problem ?? { ok: true };
+  }
+
+  readiness(): Readiness {
+    return this.readinessWith(this.#lasting.isUp);
+  }
+
+  /** The readiness that this node would have if exactly the members for which `isUp` holds were up. */
+  readinessWith(isUp: (node: NodeId) => boolean): Readiness {
+    const { config, placement, vouching } = this.#tenure();
+    const { health, nodeClock, regions } = this.#lasting;
+    return readinessOf({
+      config,
+      placement,
+      isUp,
+      vouches: (node, partition) =>
+        node === config.id ? vouching.vouchesFor(partition) : health.conditionOf(node)?.vouches !== false,
+      takesRecords: (node) =>
+        node === config.id
+          ? this.storage().state === 'open'
+          : health.conditionOf(node)?.takesRecords !== false,
+      refusal: this.refusal,
+      writeRefusal: nodeClock.mintProblem?.message,
+      home: regions.missingHome,
+    });
+  }
+
+  /** Why this node refuses some or all requests; undefined if it accepts them. */
+  get refusal(): string | undefined {
+    if (this.#parts.isStopping()) return 'this node is stopping';
+    return this.#parts.pipeline().groups.areAwaited
+      ? 'this cluster is new, and its key groups are not enabled yet'
+      : undefined;
+  }
+
+  ring(): RingStatus {
+    return ringStatusOf(this.#tenure());
+  }
+
+  placementOf(key: Uint8Array): KeyPlacement {
+    // A key in a key group is stored in the group's record, so the key has the replicas of that record.
+    const group = this.#parts.pipeline().groups.groupOf(keyBytes(key));
+    return keyPlacementOf(group ?? key, this.#tenure().placement);
+  }
+
+  hints(): HintStatus {
+    return hintStatusOf(this.#lasting.store, this.#lasting.observer, this.#tenure().handoff.lastError);
+  }
+
+  antiEntropy(): AntiEntropyStatus {
+    return this.#tenure().antiEntropy.status();
+  }
+
+  floor(): FloorStatus {
+    return this.#tenure().floor.status(this.#lasting.observer);
+  }
+
+  peers(): readonly PeerStatus[] {
+    const { clock, health, suspicion, store } = this.#lasting;
+    const news = { health, suspicion, nowMs: clock.monotonicNow(), hints: store.hints() };
+    return peersOf(this.#tenure().config).map((id) => peerStatusOf(id, news));
+  }
+
+  storage(): StoreStatus {
+    return this.#lasting.store.status();
+  }
+
+  get durations(): StatusApi['durations'] {
+    return this.#parts.pipeline().coordinator.durations;
+  }
+
+  counters(): Readonly<Record<string, number>> {
+    return this.#lasting.observer.readAll();
+  }
+
+  /** This node's state, as reported in heartbeats. */
+  condition(): NodeCondition {
+    const tenure = this.#tenure();
+    const { nodeClock, store, regions } = this.#lasting;
+    return {
+      wallMs: nodeClock.tell(),
+      epoch: tenure.placement.epoch,
+      toFetch: tenure.vouching.toFetch,
+      toHandOver: recordsToHandOver(tenure, this.#parts.membership().record, store),
+      vouches: tenure.vouching.vouchesForAll,
+      takesMessages: true,
+      ...(this.#parts.liveness.isClusterNew ? { isNew: true } : {}),
+      ...conditionOfStore(store),
+      ...regions.condition,
+    };
+  }
+}

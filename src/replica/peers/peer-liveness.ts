@@ -1,0 +1,197 @@
+/** Tracks which peers are up from frames, connections and heartbeats, and tells the node's other components when that changes. */
+
+import type { NodeId } from '../../core/config.ts';
+import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { foundingVersion } from '../../core/ring/cluster-record.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Observer } from '../../ports/observer.ts';
+import type { PeerIdentity, Transport } from '../../ports/transport.ts';
+import type { NodeCondition } from '../../protocol/messages.ts';
+import type { Membership } from '../members/membership.ts';
+import type { NodeNaming } from '../naming/node-naming.ts';
+import type { NodeOptions } from '../node-options.ts';
+import { peersOf, type LastingParts, type Tenure, type Terms } from '../tenure.ts';
+import { Heartbeat, type Pong } from './heartbeat.ts';
+import { PeerHealth } from './peer-health.ts';
+import { PeerSuspicion } from './peer-suspicion.ts';
+
+interface LivenessParts {
+  readonly clock: Clock;
+  readonly observer: Observer;
+  readonly naming: Pick<NodeNaming, 'review'>;
+  readonly lasting: () => LastingParts;
+  readonly tenure: () => Tenure;
+  readonly membership: () => Membership;
+  /** This node's state, as reported in heartbeats. */
+  readonly condition: () => NodeCondition;
+  /** Called when a peer shows that the cluster, which this node took for new, already exists. */
+  readonly onClusterExists: () => void;
+}
+
+export class PeerLiveness {
+  readonly health: PeerHealth;
+  readonly suspicion: PeerSuspicion;
+  readonly heartbeat: Heartbeat;
+  readonly #id: NodeId;
+  readonly #options: NodeOptions;
+  readonly #parts: LivenessParts;
+  #isClusterNew: boolean;
+  #tickDueMs: number | undefined;
+
+  constructor(options: NodeOptions, { config, removed, placement }: Terms, parts: LivenessParts) {
+    const { clock, tenure, condition } = parts;
+    const peers = peersOf(config, removed);
+    this.#id = config.id;
+    this.#options = options;
+    this.#parts = parts;
+    this.#isClusterNew = options.isNew;
+    this.health = new PeerHealth({ peers, ...config.timing });
+    this.heartbeat = new Heartbeat({
+      self: config.id,
+      timing: config.timing,
+      clock,
+      health: this.health,
+      calls: () => tenure().nodeContext.calls,
+      pingFor: (peer) => tenure().healing.pingFor(peer),
+      condition,
+      onPong: (...pong) => this.#onPong(...pong),
+    });
+    this.heartbeat.setPeers(peers, placement.level);
+    this.suspicion = new PeerSuspicion({
+      peers,
+      onChange: (peer, isSuspect) => this.#onSuspicion(peer, isSuspect),
+    });
+  }
+
+  /** True if the cluster has just been created, as far as this node knows. */
+  get isClusterNew(): boolean {
+    return this.#isClusterNew;
+  }
+
+  readonly isUp = (node: NodeId): boolean =>
+    node === this.#id || this.health.isUp(node, this.#parts.clock.monotonicNow());
+
+  readonly conditionOf = (node: NodeId): NodeCondition | undefined =>
+    node === this.#id ? this.#parts.condition() : this.health.conditionOf(node);
+
+  /** The highest compatibility level that both `node` and this node support. */
+  readonly spokenBy = (node: NodeId): number | undefined => {
+    const { speaks = latestLevel, transport } = this.#options;
+    return node === this.#id ? speaks : transport.levelWith(node);
+  };
+
+  /** Whether a member takes the cluster for new; undefined while it is down. */
+  isNewMember(node: NodeId): boolean | undefined {
+    if (node === this.#id) return this.#isClusterNew;
+    return this.isUp(node) ? this.health.conditionOf(node)?.isNew === true : undefined;
+  }
+
+  /** True if a peer is in a later placement epoch than this node. */
+  isBehind(peer: NodeId): boolean {
+    return (this.health.conditionOf(peer)?.epoch ?? 0) > this.#parts.tenure().placement.epoch;
+  }
+
+  setPeers(peers: readonly NodeId[], level: number): void {
+    this.health.setPeers(peers);
+    this.heartbeat.setPeers(peers, level);
+    this.suspicion.setPeers(peers);
+  }
+
+  /** Advances the failure detectors. The next call is due in `periodMs`. */
+  tick(periodMs: number): void {
+    const nowMs = this.#parts.clock.monotonicNow();
+    this.health.tick(nowMs);
+    this.suspicion.timerFired({ dueAtMs: this.#tickDueMs ?? nowMs, nowMs });
+    this.#tickDueMs = nowMs + periodMs;
+  }
+
+  /** Starts the transport, and handles its events. Those of other regions' nodes go to `RegionPeers`. */
+  listen(transport: Transport): Promise<void> {
+    const { clock, lasting, membership } = this.#parts;
+    const { regions } = lasting();
+    return transport.start({
+      onFrame: (from, frame) =>
+        regions.has(from) ? regions.onFrame(from, frame) : this.#onFrame(from, frame),
+      onConnected: (peer) => (regions.has(peer) ? regions.onConnected(peer) : this.#onConnected(peer)),
+      onDisconnected: (peer) =>
+        regions.has(peer) ? regions.onDisconnected(peer) : this.#onDisconnected(peer),
+      unansweredMs: (peer) =>
+        regions.has(peer)
+          ? regions.unansweredMs(peer.id)
+          : this.health.unansweredMs(peer.id, clock.monotonicNow()),
+      onUnknown: (by, recordVersion) => {
+        if (!regions.unknownTo(by, recordVersion)) membership().unknownTo(by, recordVersion);
+      },
+    });
+  }
+
+  /** Starts hinted handoff and anti-entropy immediately when a peer comes back. */
+  onPeerUp(peer: NodeId): void {
+    const { handoff, antiEntropy } = this.#parts.tenure();
+    handoff.onPeerUp();
+    antiEntropy.onPeerUp(peer);
+  }
+
+  #onFrame(from: PeerIdentity, frame: Uint8Array): void {
+    const nowMs = this.#parts.clock.monotonicNow();
+    const wasUp = this.health.isUp(from.id, nowMs);
+    this.health.heard(from.id, nowMs);
+    if (!wasUp) this.onPeerUp(from.id);
+    this.#parts.tenure().handler.onFrame(from, frame);
+  }
+
+  #onConnected(peer: PeerIdentity): void {
+    this.health.connected(peer, this.#parts.clock.monotonicNow());
+    this.suspicion.connected(peer.id);
+    this.#parts.lasting().messages.onConnected(peer);
+    this.heartbeat.probe(peer.id);
+    this.onPeerUp(peer.id);
+  }
+
+  #onDisconnected(peer: PeerIdentity): void {
+    const { leases, messages, keyWatch } = this.#parts.lasting();
+    this.health.disconnected(peer);
+    leases.onDown(peer.id);
+    this.#parts.tenure().onDisconnected(peer);
+    messages.onDisconnected(peer);
+    keyWatch.onDisconnected(peer);
+    this.#parts.naming.review();
+  }
+
+  #onSuspicion(peer: NodeId, isSuspect: boolean): void {
+    const { observer } = this.#parts;
+    observer.count(isSuspect ? 'peers.suspected' : 'peers.trusted-again');
+    const event = isSuspect ? 'peer.suspect' : 'peer.trusted';
+    const message = isSuspect
+      ? 'is responding slowly, so reads will prefer other replicas'
+      : 'is responding normally again';
+    observer.log('info', event, `${peer} ${message}`, { peer });
+  }
+
+  #onPong(peer: NodeId, { sharedSum, condition }: Pong, askedAtMs: number): void {
+    const { tenure, membership, naming } = this.#parts;
+    const { nodeClock, keyWatch, serving } = this.#parts.lasting();
+    if (condition !== undefined) {
+      // Ignore the clocks of removed members.
+      if (!tenure().removed.includes(peer))
+        nodeClock.told(peer, condition.wallMs, askedAtMs, condition.confirmedMs);
+      this.health.told(peer, condition);
+      this.#checkWhetherNew(condition);
+      keyWatch.onPeerUp(peer);
+      naming.review();
+      if (this.isBehind(peer)) membership().hearOfLater(peer);
+    }
+    serving.heard(peer);
+    if (sharedSum !== undefined) tenure().healing.onSharedSum(peer, sharedSum);
+  }
+
+  /** Bootstraps a new cluster once enough members are up, or learns from a peer that the cluster already exists. */
+  #checkWhetherNew({ epoch, isNew = false }: NodeCondition): void {
+    if (!this.#isClusterNew || this.#parts.tenure().placement.epoch !== foundingVersion) return;
+    if (isNew) this.#parts.membership().onHeartbeat();
+    else if (epoch === foundingVersion) {
+      this.#isClusterNew = false;
+      this.#parts.onClusterExists();
+    }
+  }
+}
