@@ -30,11 +30,18 @@ export function beginsWith(key: KeyBytes, prefix: Uint8Array, skippedBytes = 0):
 
 /** Converts a key to a string with one character per byte. Distinct keys give distinct strings. */
 export function keyText({ source, keyStart, keyLength }: KeyBytes): string {
+  // Appending single characters would build a rope, which the next `Map` lookup has to flatten.
   let text = '';
-  for (let at = keyStart; at < keyStart + keyLength; at++)
-    text += String.fromCharCode(source[at] ?? outOfRange());
+  for (let from = 0; from < keyLength; from += charactersPerCall) {
+    const codes = new Array<number>(Math.min(charactersPerCall, keyLength - from));
+    for (let at = 0; at < codes.length; at++) codes[at] = source[keyStart + from + at] ?? outOfRange();
+    text += String.fromCharCode(...codes);
+  }
   return text;
 }
+
+/** Keeps the arguments of one call far below the size of the stack. */
+const charactersPerCall = 1_024;
 
 /** Returns the key as a `Uint8Array`, without copying it. */
 export function keyOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array {

@@ -102,7 +102,7 @@ export function encodeCollection(
       `a ${name} of ${sizeText(bytes)} is over the limit of ${sizeText(bytesMax)}`,
     );
   }
-  const value = Buffer.allocUnsafeSlow(bytes);
+  const value = Buffer.allocUnsafe(bytes);
   let end = value.write(text, 'latin1');
   for (const score of scores) end = value.writeDoubleBE(score, end);
   return { value, contentType: collectionKinds[kind].contentType };
