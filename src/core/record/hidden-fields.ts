@@ -13,7 +13,8 @@ import type { Ancestor, History } from './history.ts';
 
 /** The `actorSum` that identifies `lastTransaction`. It is stored on disk, so it must never change; hidden-fields.test.ts checks this. */
 const transactionMark = 0xb64c3d5f;
-const attemptMsMax = wallMsMax / 2;
+/** An ancestor with a later timestamp is a fake one. */
+export const attemptMsMax = wallMsMax / 2;
 const encoder = new TextEncoder();
 
 /** Encodes the fields as fake ancestors, keeping at most `countMax` ancestors in total. `valueWritten` is dropped. */

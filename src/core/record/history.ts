@@ -9,6 +9,7 @@
  * a version that stores an unchanged value under a later ballot.
  */
 
+import type { ByteRange } from '../bytes.ts';
 import { crc32 } from '../crc32.ts';
 import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
 import { compareDots, type Dot } from './dot.ts';
@@ -27,6 +28,8 @@ export interface History extends TaggedFields {
    * read the value under any of their dots. Unlike real ancestors, these rewrites have later timestamps than the first entry.
    */
   readonly ancestors: readonly Ancestor[];
+  /** Older ancestors that follow `ancestors`, still encoded. Only `copyHistoryAfter` sets them. */
+  readonly encodedAncestors?: ByteRange;
   /** True if the list is complete, meaning that its oldest ancestor had no predecessor. */
   readonly isWhole: boolean;
   /**
@@ -54,13 +57,18 @@ const repetitionsMax = 4;
 
 const encoder = new TextEncoder();
 
-/** Caches the last actor's checksum, since consecutive versions often have the same actor. */
-let lastActor = { name: '', sum: 0 };
+/** Caches the checksums of actors. Consecutive versions of a key often come from different nodes. */
+const actorSums = new Map<string, number>();
+const actorSumsMax = 1_024;
 
 /** The CRC-32 that represents an actor in histories. */
 export function sumOfActor(actor: string): number {
-  if (lastActor.name !== actor) lastActor = { name: actor, sum: crc32(encoder.encode(actor)) };
-  return lastActor.sum;
+  let sum = actorSums.get(actor);
+  if (sum === undefined) {
+    if (actorSums.size >= actorSumsMax) actorSums.clear();
+    actorSums.set(actor, (sum = crc32(encoder.encode(actor))));
+  }
+  return sum;
 }
 
 export function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
@@ -136,11 +144,16 @@ export interface Proposal {
   readonly isContended: boolean;
 }
 
+/** Whether an ancestor with this timestamp is recent enough to be kept under contention. */
+export function isRecent(wallMs: number, { dot }: Proposal): boolean {
+  return wallMs >= dot.wallMs - contendedMs;
+}
+
 /** Under contention, keeps all recent ancestors and the one before them. A key that only one node updates keeps a short history. */
-function countToKeep(ancestors: readonly Ancestor[], { dot, isContended }: Proposal): number {
-  const fromMs = dot.wallMs - contendedMs;
-  if ((ancestors[ancestorsMax - 1]?.wallMs ?? 0) < fromMs) return ancestorsMax;
-  const recent = ancestors.filter(({ wallMs }) => wallMs >= fromMs);
+function countToKeep(ancestors: readonly Ancestor[], proposal: Proposal): number {
+  const { dot, isContended } = proposal;
+  if (!isRecent(ancestors[ancestorsMax - 1]?.wallMs ?? 0, proposal)) return ancestorsMax;
+  const recent = ancestors.filter(({ wallMs }) => isRecent(wallMs, proposal));
   const own = sumOfActor(dot.actor);
   if (!isContended && recent.every(({ actorSum }) => actorSum === own)) return ancestorsMax;
   return Math.min(longAncestorsMax, recent.length + 1);

@@ -8,6 +8,7 @@ import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.
 import { treeName } from '../../core/pages/tree-name.ts';
 import { encodeTreeValue } from '../../core/pages/tree-value.ts';
 import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
+import { copyHistoryAfter } from '../../core/record/copied-history.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { isExpiredBy } from '../../core/record/expired-stub.ts';
@@ -201,8 +202,11 @@ export class KeyState {
     const { content, pages } = this.write(key.token, dot);
     const countMax = content.isTree === true ? longAncestorsMax : ancestorsMax;
     const mayGrow = content.isTree !== true && placement.level >= levelFor.longHistories;
-    const next = this.#history(mayGrow ? { dot, isContended: this.isContended } : countMax, transaction);
-    const history = placement.level >= levelFor.recordFields ? next : hideFields(next, countMax);
+    const limit = mayGrow ? { dot, isContended: this.isContended } : countMax;
+    const history =
+      placement.level >= levelFor.recordFields
+        ? (this.#copyHistory(limit, transaction) ?? this.#history(limit, transaction))
+        : hideFields(this.#history(limit, transaction), countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     return {
@@ -212,6 +216,12 @@ export class KeyState {
         record: encodeRecord({ key: name, dot, value: bytes }, checksum),
       })),
     };
+  }
+
+  /** The shortcut for an update that sets no tagged field. */
+  #copyHistory(limit: number | Proposal, transaction: HlcTime | undefined): History | undefined {
+    const isUntagged = this.#isChanged && (this.#written ?? this.#valueWritten ?? transaction) === undefined;
+    return isUntagged && this.#newest !== undefined ? copyHistoryAfter(this.#newest, limit) : undefined;
   }
 
   #history(limit: number | Proposal, transaction: HlcTime | undefined): History {

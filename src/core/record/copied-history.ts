@@ -1,0 +1,34 @@
+/**
+ * Builds the history of a version's successor by copying the encoded ancestors. Decoding them would allocate more than the rest of a small
+ * update. The encoded result equals that of `historyAfter`, which handles every case that is not a plain copy.
+ */
+
+import { readUint16, readUint48 } from '../bytes.ts';
+import { attemptMsMax } from './hidden-fields.ts';
+import { ancestorOf, ancestorsMax, isRecent, type History, type Proposal } from './history.ts';
+import { ancestorBytes, repeatsFlag, versionField, wholeFlag, type StoredRecord } from './record.ts';
+
+/**
+ * Returns the history of a successor that changes the value. It can only be passed to `encodeRecord`. Returns undefined if `base` has no
+ * ancestors, is a rewrite or has tagged fields, or if the history may have to grow. `limit` is as in `historyAfter`.
+ */
+export function copyHistoryAfter(base: StoredRecord, limit: number | Proposal): History | undefined {
+  const { source, versionStart, baseStart: start } = base;
+  const flags = source[versionStart + versionField.flags] ?? 0;
+  const count = source[versionStart + versionField.ancestors] ?? 0;
+  if (count === 0 || (flags & repeatsFlag) !== 0) return undefined;
+  if (readUint16(source, versionStart + versionField.taggedLength) !== 0) return undefined;
+  for (let at = 0; at < count; at++) {
+    const wallMs = readUint48(source, start + at * ancestorBytes);
+    if (wallMs > attemptMsMax) return undefined;
+    // This ancestor is the last one in a short history of the successor.
+    if (at === ancestorsMax - 2 && typeof limit !== 'number' && isRecent(wallMs, limit)) return undefined;
+  }
+  const countMax = typeof limit === 'number' ? limit : ancestorsMax;
+  return {
+    ancestors: [ancestorOf(base)],
+    encodedAncestors: { source, start, end: start + Math.min(count, countMax - 1) * ancestorBytes },
+    isWhole: (flags & wholeFlag) !== 0 && count < countMax,
+    repeats: false,
+  };
+}
