@@ -8,16 +8,20 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 
-import { bundle } from '../../../scripts/bundle-program.mjs';
+import { build, stop } from 'esbuild';
+
+import { bundle, rewriting } from '../../../scripts/bundle-program.mjs';
+import * as presentErrors from '../../../src/core/errors.ts';
 import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import { missing, systemOnly } from '../skips.ts';
 import { installedOnce, npm } from './installed-once.ts';
 import type { Release } from './release-list.ts';
+import renamed from './renamed-members.json' with { type: 'json' };
 
 const repository = path.join(import.meta.dirname, '../../..');
 const run = promisify(execFile);
 
-/** The modules that export `latestLevel` and the members of `OtherRelease`. */
+/** The modules that export `latestLevel` and the members of `OtherRelease`, by their paths in the earlier releases. */
 const entryPoints = [
   'core/ring/cluster-level.ts',
   'replica/caches/serve-caches.ts',
@@ -26,9 +30,14 @@ const entryPoints = [
   'storage/log-store.ts',
 ];
 
+/** The last level whose releases have the former names of `renamed-members.json`. */
+const lastLevelWithFormerNames = 5;
+
+type RenamedMember = Readonly<Record<'file' | 'type' | 'former' | 'present', string>>;
+
 const levelOfRenames = 5;
 /** Class members that the simulator uses, and that have other names in releases below `levelOfRenames`. */
-const renamedMembers = [
+const renamedMembers: readonly RenamedMember[] = [
   { file: 'storage/log-store.ts', type: 'LogStore', former: 'claims', present: 'storedPromises' },
   { file: 'replica/node.ts', type: 'DynamoNode', former: 'takesSteps', present: 'supportsTransactions' },
   { file: 'core/record/record.ts', type: 'StoredRecord', former: 'isOpen', present: 'isIntent' },
@@ -63,27 +72,67 @@ export async function formerNodes({
   level,
 }: Release): Promise<{ readonly nodes: OtherRelease; readonly folder: string }> {
   const folder = await extracted(commit, ['package.json', 'src']);
+  const hasFormerNames = level <= lastLevelWithFormerNames;
   // Make the release use the current error classes, because the simulated disks throw those classes.
   const errors = 'src/core/errors.ts';
   const present = JSON.stringify(pathToFileURL(path.join(repository, errors)).href);
-  await writeFile(path.join(folder, errors), `export * from ${present};\n`);
+  const aliases = Object.entries<string>(renamed.errorExports).map(
+    ([former, name]) => `${name} as ${former}`,
+  );
+  await writeFile(
+    path.join(folder, errors),
+    `export { ${[...Object.keys(presentErrors), ...aliases].join(', ')} } from ${present};\n`,
+  );
   const entry = path.join(folder, 'src/simulated-release.ts');
-  await writeFile(entry, entryPoints.map((file) => `export * from './${file}';\n`).join(''));
-  const loaded = (await import(pathToFileURL(entry).href)) as OtherRelease & { readonly latestLevel: number };
+  const lines = [
+    ...entryPoints.map((file) => `export * from './${file}';`),
+    ...renamedMembers.map(({ file, type }) => `export { ${type} } from './${file}';`),
+  ];
+  await writeFile(entry, lines.join('\n'));
+  const outfile = path.join(folder, 'simulated-release.mjs');
+  await bundleRelease(entry, outfile, hasFormerNames);
+  const loaded = (await import(pathToFileURL(outfile).href)) as OtherRelease & {
+    readonly latestLevel: number;
+  };
   assert.equal(loaded.latestLevel, level, `the level of ${commit}`);
-  if (level < levelOfRenames) await addPresentNames(folder);
+  if (level < levelOfRenames) for (const member of renamedMembers) addPresentName(loaded, member);
+  for (const [former, name] of Object.entries<string>(hasFormerNames ? renamed.nodeMembers : {}))
+    addPresentName(loaded, { type: 'DynamoNode', former, present: name });
   return { nodes: { ...loaded, level }, folder };
 }
 
-async function addPresentNames(folder: string): Promise<void> {
-  for (const { file, type, former, present } of renamedMembers) {
-    const url = pathToFileURL(path.join(folder, 'src', file)).href;
-    const prototype = ((await import(url)) as Record<string, { readonly prototype: object }>)[type]
-      ?.prototype;
-    const member = prototype && Object.getOwnPropertyDescriptor(prototype, former);
-    assert.ok(prototype !== undefined && member !== undefined, `the release has ${type}.${former}`);
-    Object.defineProperty(prototype, present, member);
-  }
+/**
+ * Bundles a release. The simulator calls it, and is called by it, with today's names. So the members and kinds that have been renamed since
+ * are renamed throughout the release's code. None of them is stored or sent.
+ */
+async function bundleRelease(entry: string, outfile: string, hasFormerNames: boolean): Promise<void> {
+  const members: Record<string, string> = hasFormerNames ? renamed.members : {};
+  const kinds = new Map(Object.entries<string>(hasFormerNames ? renamed.kinds : {}));
+  const renameKinds = (source: string): string =>
+    source.replaceAll(/'([\w-]+)'/g, (_, kind: string) => `'${kinds.get(kind) ?? kind}'`);
+  await build({
+    entryPoints: [entry],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    target: 'es2024',
+    external: ['file:*'],
+    mangleProps: new RegExp(`^(${Object.keys(members).join('|')})$`),
+    mangleCache: members,
+    mangleQuoted: true,
+    plugins: [rewriting(renameKinds)],
+  });
+  await stop();
+}
+
+/** Makes a member of one of the release's classes available under its present name too. */
+function addPresentName(release: object, { type, former, present }: Omit<RenamedMember, 'file'>): void {
+  const prototype = (release as Record<string, { readonly prototype: object }>)[type]?.prototype;
+  const name = (renamed.members as Record<string, string>)[former] ?? former;
+  const member = prototype && Object.getOwnPropertyDescriptor(prototype, name);
+  assert.ok(prototype !== undefined && member !== undefined, `the release has ${type}.${former}`);
+  Object.defineProperty(prototype, present, member);
 }
 
 /**
