@@ -23,6 +23,7 @@ import { defaultVnodes, partitionsFor } from '../src/core/config.ts';
 import { runOf } from '../src/core/record/entry-run.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';
+import { murmur3 } from '../src/core/ring/partitioner.ts';
 import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
 import { FileDisk } from '../src/platform/disk/file-disk.ts';
 import { SystemClock } from '../src/platform/system-clock.ts';
@@ -75,6 +76,7 @@ async function fill(dataDirectory: string): Promise<void> {
       return encodeRecord(
         { key, dot, value: bytes, expiresAtMs: wallMs + 1_000 * monthSeconds },
         zlibChecksum,
+        murmur3,
       );
     });
     await store.mergeRun(runOf(records, zlibChecksum));

@@ -21,6 +21,7 @@ import { heapFlags, mainPath } from '../src/program/program-process.ts';
 import { defaultVnodes, partitionsFor } from '../src/core/config.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';
+import { murmur3 } from '../src/core/ring/partitioner.ts';
 import { FileDisk } from '../src/platform/disk/file-disk.ts';
 import { SystemClock } from '../src/platform/system-clock.ts';
 import { SystemRandom } from '../src/platform/system-random.ts';
@@ -82,7 +83,9 @@ async function fill(dataDir: string, keys: number): Promise<Filled> {
   const write = async (until: number): Promise<void> => {
     while (next < until) {
       const dot = { wallMs: wallMs + (next >>> 16), counter: next & 0xffff, actor: 'n1.filled' };
-      await store.merge(encodeRecord({ key: encoder.encode(keyText(next++)), dot, value }, zlibChecksum));
+      await store.merge(
+        encodeRecord({ key: encoder.encode(keyText(next++)), dot, value }, zlibChecksum, murmur3),
+      );
     }
   };
   const writeAll = async (until: number): Promise<void> =>

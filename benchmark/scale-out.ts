@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 
 import { placementOfRecord } from '../src/core/ring/cluster-record.ts';
 import { parseRecord } from '../src/core/ring/cluster-record-text.ts';
-import { partitionOf, tokenOf } from '../src/core/ring/token.ts';
+import { murmurHash, partitionOf } from '../src/core/ring/token.ts';
 import { clusterSchema } from '../src/frontends/http/openapi/response-schemas.ts';
 import { Started, textOf } from './server-process.ts';
 import { cpuSecondsOf, mainThreadSecondsOf, writeCallsOf } from './suite/process-stats.ts';
@@ -54,7 +54,7 @@ async function requestsFor(
   const placement = placementOfRecord(parseRecord(JSON.stringify(record)), 3);
   const keys = Array.from({ length: keyCount }, (_, index) => `${prefix}${index}`);
   const firstReplica = (key: string): string | undefined =>
-    placement.owners(partitionOf(tokenOf(Buffer.from(key)), placement.partitions))[0];
+    placement.owners(partitionOf(murmurHash(Buffer.from(key)), placement.partitions))[0];
   const encode = (words: readonly string[]): Buffer =>
     Buffer.from(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
   // Each key has one node, as in Redis' cluster mode.

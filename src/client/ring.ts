@@ -3,7 +3,8 @@
  * any key.
  */
 
-import { partitionOf, tokenOf } from '../core/ring/token.ts';
+import { partitionOf } from '../core/ring/token.ts';
+import { createPartitioner, isPartitionerName, type PartitionerName } from '../core/ring/partitioner.ts';
 
 export interface Ring {
   readonly cluster_id: string | null;
@@ -14,6 +15,8 @@ export interface Ring {
   /** For each partition, its replicas in preference order, as indexes into `addresses`. */
   readonly replicas: readonly (readonly number[])[];
   readonly groups: readonly string[];
+  /** Absent if the nodes run an earlier release, which has only `murmur3`. */
+  readonly partitioner?: PartitionerName;
 }
 
 /** Parses the response to `GET /ring`. Returns undefined for any other body, such as a proxy's error page. */
@@ -22,7 +25,8 @@ export function parseRing(body: Uint8Array): Ring | undefined {
     const ring = JSON.parse(new TextDecoder().decode(body)) as Ring;
     const areTexts = [...ring.addresses, ...ring.groups].every((text) => typeof text === 'string');
     const isWhole = ring.replicas.length > 0 && ring.replicas.every((list) => Array.isArray(list));
-    return areTexts && isWhole ? ring : undefined;
+    const isKnown = ring.partitioner === undefined || isPartitionerName(ring.partitioner);
+    return areTexts && isWhole && isKnown ? ring : undefined;
   } catch {
     return undefined;
   }
@@ -30,7 +34,9 @@ export function parseRing(body: Uint8Array): Ring | undefined {
 
 /** The addresses of a key's replicas, in preference order. */
 export function replicasOf(ring: Ring, key: Uint8Array): readonly string[] {
-  const partition = partitionOf(tokenOf(recordOf(key, ring.groups)), ring.replicas.length);
+  const partitions = ring.replicas.length;
+  const { tokenOf } = createPartitioner({ partitioner: ring.partitioner, partitions });
+  const partition = partitionOf(tokenOf(recordOf(key, ring.groups)), partitions);
   return ring.replicas[partition]?.flatMap((at) => ring.addresses[at] ?? []) ?? [];
 }
 

@@ -13,6 +13,7 @@ import {
   type Timing,
 } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
+import { slotCount } from '../core/ring/partitioner.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import type { NodesFile } from './nodes-schema.ts';
 import { engineRemarks } from './cluster-settings.ts';
@@ -104,11 +105,15 @@ function placeOf({ host, port }: Address): string {
 }
 
 function partitionProblems(file: NodesFile): string[] {
-  const { partitions } = file;
+  const { partitions, vnodes = defaultVnodes } = file;
   const members = memberCount(file);
+  const derived = partitionsFor(file.nodes.length, vnodes);
+  if (file.partitioner === 'redis-slots' && (partitions ?? derived) > slotCount) {
+    return [
+      `there are ${partitions ?? derived} partitions, but the partitioner redis-slots allows at most ${slotCount}, one for each hash slot`,
+    ];
+  }
   if (partitions === undefined) {
-    const { vnodes = defaultVnodes } = file;
-    const derived = partitionsFor(file.nodes.length, vnodes);
     if (derived >= members) return [];
     return [
       `vnodes is ${vnodes}, which gives ${derived} partitions, but there must be at least ${members}, ` +

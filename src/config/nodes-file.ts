@@ -121,6 +121,7 @@ function settingsOf(
     config: {
       clusterName: file.clusterName ?? defaultClusterName,
       partitions,
+      ...(file.partitioner && { partitioner: file.partitioner }),
       quorum: quorumOf(file),
       quorumMode: file.quorumMode ?? 'sloppy',
       valueBytesMax: file.valueBytesMax ?? storageLimits.valueBytesDefault,

@@ -19,6 +19,7 @@ import { parseOrigin } from '../frontends/http/access/cors.ts';
 import { siblingsSchema } from '../frontends/siblings-schema.ts';
 import { userFields, usersSchema } from './users-schema.ts';
 import { problemWithNames } from '../core/groups/group-names.ts';
+import { partitionerNames } from '../core/ring/partitioner.ts';
 
 const error =
   'must be a list of key prefixes, such as ["{}", "bull:"]; the entry "{}" groups keys by {hash tag}';
@@ -147,6 +148,7 @@ const fileSchema = z.strictObject(
       .max(limits.membersMax, { error: nodesError }),
     vnodes: integer(1, limits.partitionsMax).optional(),
     partitions: integer(1, limits.partitionsMax).optional(),
+    partitioner: choice(partitionerNames),
     n: integer(1, limits.membersMax).optional(),
     r: integer(1, limits.membersMax).optional(),
     w: integer(1, limits.membersMax).optional(),

@@ -8,6 +8,7 @@ import type { CacheLimit } from './caches/cache-limits.ts';
 import { limits } from './limits.ts';
 import type { PageLimits } from './pages/page-cut.ts';
 import type { SiblingPrefix } from './siblings/sibling-keys.ts';
+import type { PartitionerName } from './ring/partitioner.ts';
 
 /** A node's name, e.g. `n1`: letters, digits, `_` and `-`, at most 64. */
 export type NodeId = string & { readonly __brand: 'NodeId' };
@@ -92,6 +93,8 @@ export interface NodeConfig extends SharedSettings {
   readonly members: readonly Member[];
   /** Number of partitions, a power of two, fixed when the cluster is created. */
   readonly partitions: number;
+  /** `murmur3` by default. Fixed when the cluster is created. */
+  readonly partitioner?: PartitionerName | undefined;
   /**
    * The compatibility level at which a new cluster starts (`ring/cluster-level.ts`). It must be the same on all nodes. Level 1 matches the
    * releases that predate compatibility levels. If absent, a new cluster starts at level 1 and upgrades immediately.

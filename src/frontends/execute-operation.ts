@@ -11,6 +11,7 @@ import { equalBytes } from '../core/bytes.ts';
 import { assert, StoreError } from '../core/errors.ts';
 import { noDot } from '../core/record/dot.ts';
 import { exactTime, type TimeBounds } from '../core/time-bounds.ts';
+import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { NodeApi } from '../replica/node-api.ts';
 import { PagesBehind, restIsAway, withPages, type LoadedPages } from '../replica/pages/tree-pages.ts';
 import {
@@ -91,7 +92,7 @@ export function storeOf(node: NodeApi, wallNow: () => number, requests = node.re
     const timer = setTimeout(callback, delayMs).unref();
     return () => clearTimeout(timer);
   };
-  return { node, gathering: new RequestGathering(requests), wallNow, after, nextSlice };
+  return { node, gathering: new RequestGathering(requests, node.partitioner), wallNow, after, nextSlice };
 }
 
 /** Executes an operation. If `decide` throws during an atomic update, the outcome is `refused`. In any other mode, the promise rejects. */
@@ -167,7 +168,7 @@ const notTouched = {
 } as const;
 
 function readEach(
-  { gathering }: Store,
+  { node, gathering }: Store,
   { client, options, onRead }: Work<unknown>,
   keys: readonly Uint8Array[],
 ): Promise<readonly ReadOutcome[]> {
@@ -175,7 +176,7 @@ function readEach(
   let missing = keys.length;
   return new Promise((resolve, onThrown) => {
     for (const [at, key] of keys.entries()) {
-      const read = readFor({ key, client, ...options }, (outcome) => {
+      const read = readFor(node.partitioner, { key, client, ...options }, (outcome) => {
         reads[at] = onRead?.(outcome) ?? outcome;
         if (--missing === 0) resolve(reads);
       });
@@ -189,7 +190,7 @@ function readEach(
  * a key.
  */
 function writeEach(
-  { gathering }: Store,
+  { node, gathering }: Store,
   work: Work<unknown>,
   changes: readonly KeyChange[],
   readOf: (key: Uint8Array) => ReadOutcome | undefined,
@@ -207,13 +208,14 @@ function writeEach(
         if (outcome.kind === 'refused') failure ??= outcome;
         if (--missing === 0) resolve(failure);
       };
-      const write = plainWriteOf(work, changed, readOf(changed.key), onOutcome);
+      const write = plainWriteOf(node.partitioner, work, changed, readOf(changed.key), onOutcome);
       gathering.write(Object.assign(write, { onThrown }));
     }
   });
 }
 
 function plainWriteOf(
+  partitioner: Partitioner,
   { client, options }: Work<unknown>,
   { key, change }: KeyChange,
   read: ReadOutcome | undefined,
@@ -221,13 +223,17 @@ function plainWriteOf(
 ): WriteRequest {
   // The context makes the write supersede the version that was read, even if the clocks are skewed.
   const context = options?.context ?? (read && newestOf(read)?.dot);
-  if (change.kind === 'delete') return deleteFor({ key, client, context }, onOutcome);
+  if (change.kind === 'delete') return deleteFor(partitioner, { key, client, context }, onOutcome);
   // Only a `touch` writes a value after a read, and it rewrites the value that it read.
   const version = read?.kind === 'found' ? read.version : undefined;
   const content = version ?? change;
   assert('value' in content && change.kind !== 'keep', 'expected an inline value in a plain write');
   const [{ value, contentType }, { expiresAtMs }, writtenAs] = [content, change, version?.dot];
-  return writeFor({ key, client, context, value, contentType, expiresAtMs, writtenAs }, onOutcome);
+  return writeFor(
+    partitioner,
+    { key, client, context, value, contentType, expiresAtMs, writtenAs },
+    onOutcome,
+  );
 }
 
 function done<Answer>({ answer }: DecisionOnKeys<Answer>): ChangeOutcome<Answer> {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareTokens, tokenOf, type Token } from '../core/ring/token.ts';
+import { compareTokens, murmurHash, type Token } from '../core/ring/token.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import type { NodeApi } from '../replica/node-api.ts';
 import type { KeyEntry } from '../replica/requests/request-outcomes.ts';
 import { scanReadable } from './readable-keys.ts';
@@ -12,13 +13,14 @@ interface Page {
 }
 
 const start: Token = { high: 0, low: 0 };
-const tokenOfText = (key: string): Token => tokenOf(Buffer.from(key));
+const tokenOfText = (key: string): Token => murmurHash(Buffer.from(key));
 
 /** A store that has only keys. */
-function storeOf(keys: readonly string[]): Pick<NodeApi, 'scan'> {
+function storeOf(keys: readonly string[]): Pick<NodeApi, 'partitioner' | 'scan'> {
   const sorted = keys.toSorted((left, right) => compareTokens(tokenOfText(left), tokenOfText(right)));
   const digest = {} as KeyEntry['digest'];
   return {
+    partitioner: murmur3,
     scan: ({ from, limit }) => {
       const rest = sorted.filter((key) => compareTokens(tokenOfText(key), from) >= 0);
       const entries = rest.slice(0, limit).map((key) => ({ key: Buffer.from(key), digest }));
@@ -34,7 +36,7 @@ function storeOf(keys: readonly string[]): Pick<NodeApi, 'scan'> {
 
 /** A page for a user who may read the prefix `own/`. */
 async function pageOf(
-  store: Pick<NodeApi, 'scan'>,
+  store: Pick<NodeApi, 'partitioner' | 'scan'>,
   { from = start, limit }: { readonly from?: Token; readonly limit: number },
   now = (): number => 0,
 ): Promise<Page> {
@@ -67,7 +69,11 @@ test('a page and its cursor are the same whatever other users have stored', asyn
   await fc.assert(property, { numRuns: 200 });
 });
 
-async function walk(store: Pick<NodeApi, 'scan'>, limit: number, now?: () => number): Promise<Page[]> {
+async function walk(
+  store: Pick<NodeApi, 'partitioner' | 'scan'>,
+  limit: number,
+  now?: () => number,
+): Promise<Page[]> {
   const pages: Page[] = [];
   for (let from: Token | undefined = start; from !== undefined; from = pages.at(-1)?.next) {
     pages.push(await pageOf(store, { from, limit }, now));

@@ -21,7 +21,7 @@ const roundPositions = 0xfff00000;
  * position if the time limit was reached.
  */
 export async function scanReadable(
-  node: Pick<KeyValueApi, 'scan'>,
+  node: Pick<KeyValueApi, 'partitioner' | 'scan'>,
   request: ScanRequest & { readonly isShown: (entry: KeyEntry) => boolean },
   now: () => number = () => performance.now(),
 ): Promise<ScanOutcome> {
@@ -34,7 +34,9 @@ export async function scanReadable(
     const page: ScanOutcome = await node.scan({ ...asked, from: next, limit: looked });
     if (page.kind !== 'page') return page;
     next = page.next;
-    const found = page.entries.filter(isShown).map((entry) => ({ entry, token: placeOfEntry(entry) }));
+    const found = page.entries
+      .filter(isShown)
+      .map((entry) => ({ entry, token: placeOfEntry(entry, node.partitioner) }));
     shown.push(...found.sort((left, right) => compareTokens(left.token, right.token)));
     const following = shown.slice(limit).find(({ token }) => token.high > from.high)?.token.high;
     const place =

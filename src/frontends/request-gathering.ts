@@ -6,6 +6,7 @@
  */
 
 import { limits } from '../core/limits.ts';
+import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { KeyValueApi } from '../replica/node-api.ts';
 import {
   readFor,
@@ -28,13 +29,19 @@ export type GatheredWrite = WriteRequest & Gathered;
 
 export class RequestGathering {
   readonly #requests: KeyValueApi['requests'];
+  readonly #partitioner: Partitioner;
   readonly #atEndOfTurn: (send: () => void) => unknown;
   readonly #reads: GatheredRead[] = [];
   readonly #writes: GatheredWrite[] = [];
   #isDue = false;
 
-  constructor(requests: KeyValueApi['requests'], atEndOfTurn: (send: () => void) => unknown = setImmediate) {
+  constructor(
+    requests: KeyValueApi['requests'],
+    partitioner: Partitioner,
+    atEndOfTurn: (send: () => void) => unknown = setImmediate,
+  ) {
     this.#requests = requests;
+    this.#partitioner = partitioner;
     this.#atEndOfTurn = atEndOfTurn;
   }
 
@@ -47,7 +54,7 @@ export class RequestGathering {
   /** Promise-based variant of `read`. */
   get(request: KeyRequest): Promise<ReadOutcome> {
     return new Promise((onOutcome, onThrown) =>
-      this.read(Object.assign(readFor(request, onOutcome), { onThrown })),
+      this.read(Object.assign(readFor(this.#partitioner, request, onOutcome), { onThrown })),
     );
   }
 

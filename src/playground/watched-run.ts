@@ -8,7 +8,8 @@
 
 import { errorMessageOf } from '../core/errors.ts';
 import { pushToken } from '../core/record/fingerprint.ts';
-import { partitionOf, tokenOf } from '../core/ring/token.ts';
+import { murmurHash, partitionOf } from '../core/ring/token.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import { PacedRun, type LoopTurn } from '../sim/kernel/paced-run.ts';
 import { TraceLog } from '../sim/kernel/trace-log.ts';
 import type { SimNode } from '../sim/sim-node.ts';
@@ -101,7 +102,7 @@ export class WatchedRun {
       })),
       far: regions.length > 1 ? { distanceMs: farMs, behindMs: this.#behindMs(regions) } : undefined,
       key,
-      partition: key === undefined ? undefined : partitionOf(tokenOf(bytesOf(key)), partitions),
+      partition: key === undefined ? undefined : partitionOf(murmurHash(bytesOf(key)), partitions),
       micros: scheduler.nowMicros,
       traceHash: scheduler.trace.toString(),
     };
@@ -150,7 +151,7 @@ export class WatchedRun {
   #copiesOf({ store }: SimNode): DatedCopy[] {
     const keys = [...this.#keys];
     const tokens: number[] = [];
-    for (const key of keys) pushToken(tokens, tokenOf(bytesOf(key)));
+    for (const key of keys) pushToken(tokens, (store?.partitioner ?? murmur3).tokenOf(bytesOf(key)));
     const found = store?.fingerprints(tokens);
     if (found === undefined || found instanceof Promise) return [];
     return keys.flatMap((key, index) => {

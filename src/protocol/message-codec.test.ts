@@ -10,7 +10,8 @@ import { keyBytes, keyOf, keyText, type TokenKey } from '../core/record/key-byte
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
 import { limits } from '../core/limits.ts';
 import { encodeRecord, StoredRecord } from '../core/record/record.ts';
-import { compareTokens, tokenOf } from '../core/ring/token.ts';
+import { compareTokens, murmurHash } from '../core/ring/token.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import { arrivalPaths } from './key-trace-messages.ts';
 import { decodeMessage, encodeReply, encodeRequest } from './message-codec.ts';
 import type { MessageHeader } from './message-frame.ts';
@@ -31,14 +32,15 @@ const dots = fc.record({
   actor: fc.constantFrom('n1.abc123', 'x'),
 });
 const keys = fc.uint8Array({ minLength: 1, maxLength: 40 });
-const keyPlaces = keys.map((key): TokenKey => ({ ...keyBytes(key), token: tokenOf(key) }));
+const keyPlaces = keys.map((key): TokenKey => ({ ...keyBytes(key), token: murmurHash(key) }));
 const records = fc
   .record({ key: keys, dot: dots, value: fc.uint8Array(), tombstone: fc.boolean() })
-  .map((fields) => encodeRecord(fields, crc32));
+  .map((fields) => encodeRecord(fields, crc32, murmur3));
 const timeouts = fc.nat(60_000);
 const apple = encodeRecord(
   { key: new Uint8Array([1]), dot: { wallMs: 1, counter: 0, actor: 'n1.abc123' } },
   crc32,
+  murmur3,
 );
 
 const tokens = fc.record({ high: uint32, low: uint32 });
@@ -364,7 +366,7 @@ function shape(value: unknown): string {
 test('every request round-trips', () => {
   fc.assert(
     fc.property(headers, requests, (header, request) => {
-      const message = decodeMessage(encodeRequest(header, request));
+      const message = decodeMessage(encodeRequest(header, request), murmur3);
       assert.equal(shape(message), shape({ type: 'request', header, request }));
     }),
   );
@@ -377,7 +379,7 @@ test('messages have the bytes that released nodes send and understand', () => {
   const samples = JSON.parse(readFileSync(released, 'utf8')) as { message: unknown; frame: string }[];
   assert.equal(samples.length, 28);
   for (const { message, frame } of samples) {
-    const read = decodeMessage(Buffer.from(frame, 'hex'));
+    const read = decodeMessage(Buffer.from(frame, 'hex'), murmur3);
     assert.deepEqual(JSON.parse(shape(read)), message);
     const { header } = read;
     const bytes =
@@ -389,7 +391,7 @@ test('messages have the bytes that released nodes send and understand', () => {
 test('a request keeps the span that it belongs to', () => {
   fc.assert(
     fc.property(headers, requests, traceparents, (header, request, traceparent) => {
-      const message = decodeMessage(encodeRequest(header, { ...request, traceparent }));
+      const message = decodeMessage(encodeRequest(header, { ...request, traceparent }), murmur3);
       assert.equal(shape(message), shape({ type: 'request', header, request, traceparent }));
     }),
   );
@@ -398,7 +400,7 @@ test('a request keeps the span that it belongs to', () => {
 test('every reply round-trips', () => {
   fc.assert(
     fc.property(headers, replies, (header, reply) => {
-      const message = decodeMessage(encodeReply(header, reply));
+      const message = decodeMessage(encodeReply(header, reply), murmur3);
       assert.equal(shape(message), shape({ type: 'reply', header, reply }));
     }),
   );
@@ -407,7 +409,7 @@ test('every reply round-trips', () => {
 test('a truncated or random frame is decoded or refused, and never crashes the decoder', () => {
   const check = (bytes: Uint8Array): void => {
     try {
-      decodeMessage(bytes);
+      decodeMessage(bytes, murmur3);
     } catch (error) {
       assert.ok(error instanceof StoreError, String(error));
     }
@@ -446,7 +448,7 @@ test('a digest whose actor is not printable is refused: it would end up in a hea
     },
     hints: [],
   });
-  assert.throws(() => decodeMessage(bytes), { code: 'FRAME_INVALID' });
+  assert.throws(() => decodeMessage(bytes, murmur3), { code: 'FRAME_INVALID' });
 });
 
 test('lists that exceed their limit are refused before they are decoded', () => {
@@ -502,14 +504,15 @@ test('lists that exceed their limit are refused before they are decoded', () => 
       }),
     ];
   };
-  for (const frame of frames(0)) decodeMessage(frame);
-  for (const frame of frames(1)) assert.throws(() => decodeMessage(frame), { code: 'FRAME_INVALID' });
+  for (const frame of frames(0)) decodeMessage(frame, murmur3);
+  for (const frame of frames(1))
+    assert.throws(() => decodeMessage(frame, murmur3), { code: 'FRAME_INVALID' });
 });
 
 test('a refusal of a record that was not in the request is refused', () => {
   const refusal = { index: 1, code: 'DISK_FULL', message: '' } as const;
   const frame = encodeReply(header, { kind: 'stored', count: 1, refusals: [refusal] });
-  assert.throws(() => decodeMessage(frame), { code: 'FRAME_INVALID' });
+  assert.throws(() => decodeMessage(frame, murmur3), { code: 'FRAME_INVALID' });
 });
 
 test('ranges and tokens that do not ascend are refused: they would be counted twice', () => {
@@ -528,17 +531,17 @@ test('ranges and tokens that do not ascend are refused: they would be counted tw
   ];
   for (const ranges of lists) {
     const frame = encodeRequest(header, { kind: 'list-versions', timeoutMs: 1, ranges });
-    assert.throws(() => decodeMessage(frame), { code: 'FRAME_INVALID' });
+    assert.throws(() => decodeMessage(frame, murmur3), { code: 'FRAME_INVALID' });
   }
   const frame = encodeRequest(header, { kind: 'fetch-tokens', timeoutMs: 1, tokens: [one, one] });
-  assert.throws(() => decodeMessage(frame), { code: 'FRAME_INVALID' });
+  assert.throws(() => decodeMessage(frame, murmur3), { code: 'FRAME_INVALID' });
 });
 
 test('a large record is sent without a copy: frame and tail together are the message', () => {
   const header = { epoch: 1, incarnation: 2, sequence: 3, sentTick: 4, clock: { wallMs: 5, counter: 6 } };
   const dot = { wallMs: 1, counter: 0, actor: 'n1.abc123' };
   const recordOf = (valueBytes: number): StoredRecord =>
-    encodeRecord({ key: Uint8Array.of(1), dot, value: new Uint8Array(valueBytes).fill(7) }, crc32);
+    encodeRecord({ key: Uint8Array.of(1), dot, value: new Uint8Array(valueBytes).fill(7) }, crc32, murmur3);
   const long = recordOf(limits.peerPieceBytes);
   const short = recordOf(limits.peerPieceBytes - 200);
   const putOf = (record: StoredRecord): Request => ({
@@ -558,7 +561,7 @@ test('a large record is sent without a copy: frame and tail together are the mes
       const tail = longTailOf(message);
       assert.equal(tail !== undefined, record === long);
       const whole = Buffer.concat(tail === undefined ? [frame] : [frame, tail]);
-      const decoded = decodeMessage(new Uint8Array(whole));
+      const decoded = decodeMessage(new Uint8Array(whole), murmur3);
       const read = decoded.type === 'request' ? decoded.request : decoded.reply;
       assert.ok(read.kind === 'put' || read.kind === 'got');
       const [arrived] = read.kind === 'put' ? read.run.records : read.records;

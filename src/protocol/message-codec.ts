@@ -65,6 +65,7 @@ import { clientReplies, clientRequests } from './request-codec.ts';
 import { isTraced, withoutTraceparent, withTraceparent } from './traced-frame.ts';
 import { watchRequests } from './watch-message.ts';
 import type { FieldReader } from '../core/field-bytes.ts';
+import type { Partitioner } from '../core/ring/partitioner.ts';
 
 const messageTextMax = 512;
 const pingFixedBytes = 6;
@@ -128,15 +129,15 @@ export function encodeReply(header: MessageHeader, reply: Reply): Uint8Array {
 }
 
 /** Decodes one frame. Records in the result are views into the frame, not copies. */
-export function decodeMessage(bytes: Uint8Array): Message {
+export function decodeMessage(bytes: Uint8Array, partitioner: Partitioner): Message {
   const header = readHeader(bytes);
   const kind = bytes[1] ?? 0;
   if (isTraced(kind)) {
     const { frame, traceparent } = withoutTraceparent(bytes);
-    return { type: 'request', header, request: requests.decode(frame), traceparent };
+    return { type: 'request', header, request: requests.decode(frame, partitioner), traceparent };
   }
-  if (kind < 128) return { type: 'request', header, request: requests.decode(bytes) };
-  return { type: 'reply', header, reply: replies.decode(bytes) };
+  if (kind < 128) return { type: 'request', header, request: requests.decode(bytes, partitioner) };
+  return { type: 'reply', header, reply: replies.decode(bytes, partitioner) };
 }
 
 function encodePing(header: MessageHeader, { logEntries, sharedSum, rumours }: Ping): Uint8Array {

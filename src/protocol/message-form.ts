@@ -10,10 +10,12 @@ import { isNodeId, type NodeId } from '../core/config.ts';
 import { assert } from '../core/errors.ts';
 import { decodeRecord, type StoredRecord } from '../core/record/record.ts';
 import type { Token } from '../core/ring/token.ts';
+import type { Partitioner } from '../core/ring/partitioner.ts';
+import { keyBytes, keyOf, type TokenKey } from '../core/record/key-bytes.ts';
 import type { VersionSum } from '../core/tree/version-sum.ts';
-import type { FieldReader } from '../core/field-bytes.ts';
+import { FieldReader } from '../core/field-bytes.ts';
 import { lengthOf, group, uint32, type Field, type FieldsOf } from '../core/fields.ts';
-import { beginFrame, bodyReader, invalidFrame, headerBytes, type MessageHeader } from './message-frame.ts';
+import { beginFrame, headerBytes, invalidFields, invalidFrame, type MessageHeader } from './message-frame.ts';
 
 /** The codec for one kind of message. */
 export interface MessageForm<Message extends { readonly kind: string }> {
@@ -22,7 +24,7 @@ export interface MessageForm<Message extends { readonly kind: string }> {
   readonly number: number;
   encode(header: MessageHeader, message: Message): Uint8Array;
   /** Throws `FRAME_INVALID`, or `RECORD_INVALID` for an invalid record. Records and keys are views into the frame. */
-  decode(frame: Uint8Array): Message;
+  decode(frame: Uint8Array, partitioner: Partitioner): Message;
 }
 
 /** Creates a codec from hand-written encode and decode functions. */
@@ -30,7 +32,7 @@ export function formOf<Message extends { readonly kind: string }>(
   kind: Message['kind'],
   number: number,
   encode: (header: MessageHeader, message: Message) => Uint8Array,
-  decode: (frame: Uint8Array) => Message,
+  decode: (frame: Uint8Array, partitioner: Partitioner) => Message,
 ): MessageForm<Message> {
   return { kind, number, encode, decode };
 }
@@ -52,10 +54,10 @@ export class FormTable<Message extends { readonly kind: string }> {
   }
 
   /** Throws the same errors as `MessageForm.decode`. */
-  decode(frame: Uint8Array): Message {
+  decode(frame: Uint8Array, partitioner: Partitioner): Message {
     const form = this.#byNumber[frame[1] ?? 0];
     if (form === undefined) throw invalidFrame(`message kind ${frame[1]} is unknown`);
-    return form.decode(frame);
+    return form.decode(frame, partitioner);
   }
 }
 
@@ -87,7 +89,7 @@ export function formsOf<Message extends { readonly kind: string }>(table: {
         body.write(writer, message);
         return writer.frame;
       },
-      decode: (frame) => ({ ...body.read(bodyReader(frame)), kind }),
+      decode: (frame, partitioner) => ({ ...body.read(new BodyReader(frame, partitioner)), kind }),
     };
   });
 }
@@ -132,8 +134,33 @@ export const key: Field<Uint8Array> = {
 export const record: Field<StoredRecord> = {
   bytes: ({ length }) => length,
   write: (writer, value) => writer.range(value),
-  read: (reader) => decodeRecord(reader.bytes(Math.max(4, reader.peekUint32()))),
+  read: (reader) => decodeRecord(reader.bytes(Math.max(4, reader.peekUint32())), partitionerOf(reader)),
 };
+
+/** Like `key`, for a key whose token the receiver needs. */
+export const tokenKey: Field<TokenKey> = {
+  bytes: ({ keyLength }) => keyLength,
+  write: (writer, value) => writer.bytes(keyOf(value)),
+  read: (reader) => {
+    const bytes = key.read(reader);
+    return { ...keyBytes(bytes), token: partitionerOf(reader).tokenOf(bytes) };
+  },
+};
+
+/** Reads the declared fields of a message. */
+class BodyReader extends FieldReader {
+  readonly partitioner: Partitioner;
+
+  constructor(frame: Uint8Array, partitioner: Partitioner) {
+    super(frame, headerBytes, invalidFields);
+    this.partitioner = partitioner;
+  }
+}
+
+function partitionerOf(reader: FieldReader): Partitioner {
+  assert(reader instanceof BodyReader, 'expected keys and records to be fields of a declared message');
+  return reader.partitioner;
+}
 
 /** Throws `FRAME_INVALID` unless the text is a node id. */
 export function nodeIdIn(text: string): NodeId {

@@ -65,7 +65,7 @@ export function bodyReader(frame: Uint8Array): FieldReader {
   return new FieldReader(frame, headerBytes, invalidFields);
 }
 
-function invalidFields(fault: string, frame: Uint8Array): StoreError {
+export function invalidFields(fault: string, frame: Uint8Array): StoreError {
   return invalidFrame(`message kind ${frame[1]} ${fault}`);
 }
 

@@ -10,15 +10,13 @@
  */
 
 import { decodeRun } from '../core/record/entry-run.ts';
-import { keyBytes, keyOf, type TokenKey } from '../core/record/key-bytes.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { limits } from '../core/limits.ts';
-import { tokenOf } from '../core/ring/token.ts';
-import { formsOf, formOf, key, timeoutMs } from './message-form.ts';
+import type { Partitioner } from '../core/ring/partitioner.ts';
+import { formOf, formsOf, timeoutMs, tokenKey } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
 import type { PromiseReply, PrepareRequest, RefusedRecord, LeaseRequest, LeaseReply } from './messages.ts';
 import { longTailOf, readRecord, readRefusal, refusalBytes } from './request-codec.ts';
-import type { FieldReader, FieldWriter } from '../core/field-bytes.ts';
 import { flag } from '../core/fields.ts';
 
 const kinds = { claim: 5, claimed: 133 } as const;
@@ -35,11 +33,11 @@ function encodePrepare(header: MessageHeader, { timeoutMs, run }: PrepareRequest
   return writer.uint32(Math.ceil(timeoutMs)).uint32(run.checksum).range(run).frame;
 }
 
-function decodePrepare(bytes: Uint8Array): PrepareRequest {
+function decodePrepare(bytes: Uint8Array, partitioner: Partitioner): PrepareRequest {
   const reader = bodyReader(bytes);
   const timeoutMs = reader.uint32();
   const checksum = reader.uint32();
-  const run = decodeRun(bytes, bytes.length - reader.restBytes, checksum, limits.keysAtOnceMax);
+  const run = decodeRun(bytes, partitioner, bytes.length - reader.restBytes, checksum, limits.keysAtOnceMax);
   return { kind: 'claim', timeoutMs, run };
 }
 
@@ -64,7 +62,7 @@ function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
   return writer.frame;
 }
 
-function decodePromise(bytes: Uint8Array): PromiseReply {
+function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseReply {
   const reader = bodyReader(bytes);
   const records: (StoredRecord | undefined)[] = [];
   const floorsMs: number[] = [];
@@ -81,7 +79,7 @@ function decodePromise(bytes: Uint8Array): PromiseReply {
     if (what > refusalFollows || what === 3) throw invalidFrame(`a Paxos promise has invalid flags ${what}`);
     if (what === refusalFollows) refusals.push({ index, ...readRefusal(reader) });
     if (what === askForRecord) unsure.add(index);
-    records.push(what === recordFollows ? readRecord(bytes, reader) : undefined);
+    records.push(what === recordFollows ? readRecord(bytes, reader, partitioner) : undefined);
   }
   const reply = { kind: 'claimed', records, unsure, refusals, floorsMs } as const;
   return cutoffsMs.some((cutoffMs) => cutoffMs > 0) ? { ...reply, cutoffsMs } : reply;
@@ -90,17 +88,7 @@ function decodePromise(bytes: Uint8Array): PromiseReply {
 export const prepareRequest = formOf('claim', kinds.claim, encodePrepare, decodePrepare);
 export const promiseReply = formOf('claimed', kinds.claimed, encodePromise, decodePromise);
 
-const leaseFields = {
-  timeoutMs,
-  key: {
-    bytes: ({ keyLength }: TokenKey) => keyLength,
-    write: (writer: FieldWriter, each: TokenKey) => writer.bytes(keyOf(each)),
-    read: (reader: FieldReader) => {
-      const bytes = key.read(reader);
-      return { ...keyBytes(bytes), token: tokenOf(bytes) };
-    },
-  },
-};
+const leaseFields = { timeoutMs, key: tokenKey };
 
 export const leaseRequests = formsOf<LeaseRequest>({
   'take-turn': [6, leaseFields],

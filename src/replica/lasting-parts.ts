@@ -64,6 +64,7 @@ export function createLastingParts(
     nodeClock,
     random,
     checksum,
+    partitioner: store.partitioner,
     siblingKeys: store.siblingKeys,
     homes: store.homes,
     regions,

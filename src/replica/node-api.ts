@@ -13,6 +13,7 @@ import type { NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
 import type { ErrorCode } from '../core/errors.ts';
 import type { StoredRecord, VersionDigest } from '../core/record/record.ts';
 import type { ClusterMember, ClusterRecord, MemberWish, Plan } from '../core/ring/cluster-record.ts';
+import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { TimeBounds } from '../core/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
 import type { AdmissionStatus, WaitingClient } from './requests/admission-gate.ts';
@@ -266,6 +267,7 @@ export interface ClockApi {
 
 /** Reads, plain writes, watches and scans. */
 export interface KeyValueApi {
+  readonly partitioner: Partitioner;
   /** The batch interface for client requests: all requests of one event-loop tick are submitted in one call. */
   readonly requests: ClientRequests;
   /** `put`, `get` and `delete` send a single request and return a `Promise`. */

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../core/config.ts';
-import { tokenOf } from '../core/ring/token.ts';
+import { murmurHash } from '../core/ring/token.ts';
 import { healthyLink } from '../sim/network/link-conditions.ts';
 import type { SimNode } from '../sim/sim-node.ts';
 import type { ReadOutcome, WriteOutcome } from './requests/request-outcomes.ts';
@@ -30,7 +30,7 @@ interface Story extends Stage {
 function play(options: StageOptions, story: (stage: Story) => Promise<void>): Promise<void> {
   return playOnStage({ seed: 7, ...options }, async (stage) => {
     const { nodes, cluster } = stage;
-    const { owners } = preferenceOf(cluster.placement, tokenOf(key));
+    const { owners } = preferenceOf(cluster.placement, murmurHash(key));
     await story({
       ...stage,
       owners: owners.flatMap((id) => nodes.filter((node) => node.id === id)) as unknown as Stage['nodes'],

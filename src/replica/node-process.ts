@@ -30,6 +30,7 @@ import {
 import { ownedPartitions } from '../core/ring/owned-partitions.ts';
 import { computePlacement } from '../core/ring/placement.ts';
 import type { RegionNode } from '../core/ring/regions.ts';
+import { checkPartitioner } from '../storage/node-files/partitioner-marker.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { Admission, Introduction, PeerPlace, Transport } from '../ports/transport.ts';
 import { ClusterFile, type ClusterState } from '../storage/node-files/cluster-file.ts';
@@ -128,6 +129,7 @@ export class NodeProcess {
       await machine.claimDisk(processParts);
       // Run the checks that can abort the start first. The store rejects data from a newer release without modifying it.
       let previous = await loadOwnState(disk, config);
+      await checkPartitioner(disk, config.partitioner);
       const clusterFile = await ClusterFile.open(disk);
       const gone = clusterFile.state?.gone;
       if (gone !== undefined) throw new FormerMember(gone);

@@ -8,6 +8,7 @@ import { crc32 } from '../core/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { openTestStore, testClock } from '../../test/support/storage/log-store-harness-contract.ts';
 import { replicaOn, wallMs } from '../../test/support/replica/replica-harness-contract.ts';
@@ -15,7 +16,7 @@ import { replicaOn, wallMs } from '../../test/support/replica/replica-harness-co
 const n2 = 'n2' as NodeId;
 function recordOf(name: string): StoredRecord {
   const key = new TextEncoder().encode(name);
-  return encodeRecord({ key, value: key, dot: { wallMs, counter: 0, actor: 'n2.test' } }, crc32);
+  return encodeRecord({ key, value: key, dot: { wallMs, counter: 0, actor: 'n2.test' } }, crc32, murmur3);
 }
 
 /** No timer fires, so nothing is synced in the background. */

@@ -8,6 +8,7 @@ import { crc32 } from '../core/crc32.ts';
 import { StoreError } from '../core/errors.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { partitionOf } from '../core/ring/token.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import { runOf } from '../../test/support/core/entry-run-contract.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { openTestStore } from '../../test/support/storage/log-store-harness-contract.ts';
@@ -37,7 +38,7 @@ async function start(): Promise<{ store: LogStore; replica: Replica; counters: C
 
 function recordAt(timestamp: number): StoredRecord {
   const key = new TextEncoder().encode(`stamped ${timestamp}`);
-  return encodeRecord({ key, dot: { wallMs: timestamp, counter: 0, actor: 'n2.test' } }, crc32);
+  return encodeRecord({ key, dot: { wallMs: timestamp, counter: 0, actor: 'n2.test' } }, crc32, murmur3);
 }
 
 const fresh = { origin: 0, ageMsMax: 2_000 };

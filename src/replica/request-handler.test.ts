@@ -6,7 +6,7 @@ import { crc32 } from '../core/crc32.ts';
 import { limits } from '../core/limits.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from '../core/record/record.ts';
 import { keyBytes } from '../core/record/key-bytes.ts';
-import { tokenOf } from '../core/ring/token.ts';
+import { murmurHash } from '../core/ring/token.ts';
 import type { Transport } from '../ports/transport.ts';
 import { decodeMessage, encodeRequest } from '../protocol/message-codec.ts';
 import type { PutRequest, Reply, Request } from '../protocol/messages.ts';
@@ -18,6 +18,7 @@ import { openTestStore } from '../../test/support/storage/log-store-harness-cont
 import type { LogStore } from '../storage/log-store.ts';
 import type { Counters } from './operator/counters.ts';
 import { foundingVersion } from '../core/ring/cluster-record.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import { RemoteCalls } from './peers/remote-calls.ts';
 import type { Replica } from './replica.ts';
 import { RequestAge, tickOf } from './peers/request-age.ts';
@@ -50,7 +51,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
   const early: Uint8Array[] = [];
   const transport: Pick<Transport, 'send'> = {
     send(_to, frame, tail) {
-      const message = decodeMessage(wholeOf(frame, tail));
+      const message = decodeMessage(wholeOf(frame, tail), murmur3);
       if (message.type === 'reply') replies.shift()?.(message.reply);
       return true;
     },
@@ -76,6 +77,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     answer: (): Promise<Reply> => Promise.resolve({ kind: 'refused', code: 'NOT_SUPPORTED', message: '' }),
   };
   const handler = new RequestHandler({
+    partitioner: murmur3,
     ...shared,
     replica,
     calls,
@@ -127,14 +129,14 @@ function heldIn(reply: Reply): { readonly record: StoredRecord | undefined; read
 
 function recordOf(value: string): StoredRecord {
   const dot = { wallMs, counter: 1, actor: 'n2.abcdef' };
-  return encodeRecord({ key, dot, value: new TextEncoder().encode(value) }, crc32);
+  return encodeRecord({ key, dot, value: new TextEncoder().encode(value) }, crc32, murmur3);
 }
 
 async function turns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-const get: Request = { kind: 'get', timeoutMs: 1_000, keys: [{ ...keyBytes(key), token: tokenOf(key) }] };
+const get: Request = { kind: 'get', timeoutMs: 1_000, keys: [{ ...keyBytes(key), token: murmurHash(key) }] };
 
 test('a record is stored and read back, and its owner vouches for it', async () => {
   const { ask } = await startHandler();
@@ -171,7 +173,7 @@ test('a request of an earlier epoch is refused, one of a later epoch waits for i
   }
   void ask(get, foundingVersion + 1);
   assert.equal(early.length, 1);
-  assert.equal(await store.get(key, tokenOf(key)), undefined);
+  assert.equal(await store.get(key, murmurHash(key)), undefined);
 });
 
 test('a query is dropped if its sender has timed out, but a request with a record is executed', async () => {
@@ -186,7 +188,7 @@ test('a query is dropped if its sender has timed out, but a request with a recor
   const answered = await Promise.race([...replies, turns(1_000)]);
   assert.deepEqual(answered, stored, 'there is one reply, that of the put');
   assert.equal(counters.read('requests.expired'), 1);
-  assert.ok((await store.get(key, tokenOf(key))) !== undefined);
+  assert.ok((await store.get(key, murmurHash(key))) !== undefined);
 });
 
 test('a request that was delayed for less than its timeout is answered', async () => {
@@ -211,9 +213,9 @@ test('a record that was corrupted in transit is refused, and nothing is stored',
   const { store, ask } = await startHandler();
   const bytes = recordOf('apples').bytes.slice();
   bytes.set([0x41], bytes.length - 1);
-  const reply = await ask(putOf(decodeRecord(bytes)));
+  const reply = await ask(putOf(decodeRecord(bytes, murmur3)));
   assert.equal(reply.kind === 'stored' && reply.refusals[0]?.code, 'RECORD_CORRUPT');
-  assert.equal(await store.get(key, tokenOf(key)), undefined);
+  assert.equal(await store.get(key, murmurHash(key)), undefined);
 });
 
 test('a node whose disk has lost something still answers, but does not vouch for it', async () => {

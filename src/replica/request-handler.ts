@@ -12,6 +12,7 @@ import type { NodeId } from '../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../core/errors.ts';
 import type { HlcTime } from '../core/hybrid-logical-clock.ts';
 import type { MaybePromise } from '../core/maybe-promise.ts';
+import type { Partitioner } from '../core/ring/partitioner.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { Span, Tracing } from '../ports/tracing.ts';
@@ -53,6 +54,7 @@ export interface OtherEpochs {
 
 interface RequestHandlerOptions {
   readonly transport: Transport;
+  readonly partitioner: Partitioner;
   readonly replica: Replica;
   readonly calls: RemoteCalls;
   /** Serves anti-entropy requests. */
@@ -96,7 +98,7 @@ export class RequestHandler {
   onFrame(from: PeerIdentity, frame: Uint8Array): void {
     const { nodeClock, observer, epoch, otherEpochs, requestAge, clock, tracing } = this.#options;
     try {
-      const message = decodeMessage(frame);
+      const message = decodeMessage(frame, this.#options.partitioner);
       // Keeps the clocks of communicating nodes close. A timestamp too far ahead is not adopted.
       if (!nodeClock.observePeer(from.id, message.header.clock)) observer.count('clock.refused');
       if (message.type === 'reply') {

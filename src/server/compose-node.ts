@@ -63,7 +63,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
   const disk = new FileDisk({ root: dataDirectory, onLockLost: onFatal });
   const caches = new StoreCaches({ disk, clock, observer });
   const ports = new NodePorts({ settings, clock, random, observer, tracing, copies, caches });
-  const { partitions, valueBytesMax } = config;
+  const { partitions, partitioner, valueBytesMax } = config;
   const storeOptions = {
     disk,
     clock,
@@ -71,6 +71,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
     observer,
     checksum,
     partitions,
+    partitioner,
     durability,
     valueBytesMax,
     onFailed: onFatal,

@@ -152,6 +152,7 @@ export class NodePorts {
       epoch: foundingVersion,
       fingerprint: record.founding,
       siblings: describeSiblings(config.siblings),
+      partitioner: config.partitioner,
       ...(this.#peerTls === undefined ? {} : { tls: this.#peerTls }),
       frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,
       // This limit ignores the configured `valueBytesMax`, because a frame may carry a larger value that was stored before the setting was

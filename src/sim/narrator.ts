@@ -10,7 +10,8 @@ import { formatDot } from '../core/record/dot.ts';
 import { tokenWords } from '../core/record/fingerprint.ts';
 import { keyOf } from '../core/record/key-bytes.ts';
 import type { VersionDigest } from '../core/record/record.ts';
-import { tokenOf } from '../core/ring/token.ts';
+import { murmurHash } from '../core/ring/token.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import { decodeMessage } from '../protocol/message-codec.ts';
 import type { Message, Reply, Request } from '../protocol/messages.ts';
 import type { Scheduler } from './kernel/scheduler.ts';
@@ -62,7 +63,7 @@ export class Narrator {
   }
 
   tellFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
-    const message = decodeMessage(frame);
+    const message = decodeMessage(frame, murmur3);
     const id = `${message.header.incarnation}/${message.header.sequence}`;
     const text = this.#describe(message, `${message.type === 'request' ? from : to}/${id}`);
     if (text !== undefined) this.tell(`${from} → ${to} ${what}: ${text} (${id})`);
@@ -84,10 +85,9 @@ export class Narrator {
       case 'get-mixed':
         return request.keys.some((key) => this.concerns(keyOf(key))) ? 'get' : undefined;
       case 'get-fingerprints': {
-        const { high, low } = tokenOf(this.#key);
-        const isAsked = request.tokens.some(
-          (word, at) => at % tokenWords === 0 && word === (high | 0) && request.tokens[at + 1] === (low | 0),
-        );
+        // The lower half of a token is the same for all partitioners.
+        const { low } = murmurHash(this.#key);
+        const isAsked = request.tokens.some((word, at) => at % tokenWords === 1 && word === (low | 0));
         return isAsked ? 'get fingerprint' : undefined;
       }
       case 'put': {

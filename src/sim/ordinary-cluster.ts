@@ -39,11 +39,12 @@ export function ordinaryCluster(
       timing: defaultTiming,
       ...options.config,
     },
-    openStore: ({ config: { partitions, valueBytesMax }, ...ports }) =>
+    openStore: ({ config: { partitions, partitioner, valueBytesMax }, ...ports }) =>
       openLogStore({
         ...ports,
         checksum: crc32,
         partitions,
+        partitioner,
         durability: { mode: 'always' },
         // Use small sizes. With the defaults, a node would write mebibytes of zeros at every startup to preallocate the log.
         segmentBytesMax: 2 ** 20,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { NodeConfig } from '../core/config.ts';
-import { tokenOf } from '../core/ring/token.ts';
+import { murmurHash } from '../core/ring/token.ts';
 import { inMacrotask } from './kernel/drain.ts';
 import { ordinaryCluster } from './ordinary-cluster.ts';
 import type { SimNode } from './sim-node.ts';
@@ -60,7 +60,7 @@ function flipBits(node: SimNode, keys: readonly string[]): boolean {
 
 async function rawRecord(node: SimNode, name: string): Promise<Buffer> {
   const key = bytes(name);
-  return Buffer.from((await node.store?.get(key, tokenOf(key)))?.bytes ?? []);
+  return Buffer.from((await node.store?.get(key, murmurHash(key)))?.bytes ?? []);
 }
 
 describe('a record that is corrupt on one disk', () => {

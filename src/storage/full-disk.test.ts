@@ -11,6 +11,7 @@ import { treeName } from '../core/pages/tree-name.ts';
 import { encodeTreeValue } from '../core/pages/tree-value.ts';
 import { runOf } from '../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../core/record/record.ts';
+import { murmur3 } from '../core/ring/partitioner.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
 import {
@@ -281,10 +282,11 @@ async function treeOf(
   const root = encodeRecord(
     { key, dot, value: encodeTreeValue(began, [tree.write(added)]), history, isTree: true },
     crc32,
+    murmur3,
   );
   const pages = added.pages.map(({ name, bytes }) => ({
     tree: treeName(root.token, began),
-    record: encodeRecord({ key: name, dot, value: bytes }, crc32),
+    record: encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
   }));
   const [outcome] = await store.mergeRun(runOf([root], crc32, pages), 'handoff');
   return outcome;

@@ -1,7 +1,7 @@
 /** Imports the entries of a file, several at a time. An entry that cannot be written is reported and skipped. */
 
 import { StoreError } from '../core/errors.ts';
-import { tokenOf } from '../core/ring/token.ts';
+import { murmurHash } from '../core/ring/token.ts';
 import { kinds } from '../frontends/values/collection-codec.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { keyOfLine } from './json-line.ts';
@@ -241,6 +241,6 @@ function isCollection({ contentType = '' }: KeyVersion): boolean {
 
 /** A 53-bit hash of a key; collisions are very rare. */
 function numberOf(key: Uint8Array): number {
-  const { high, low } = tokenOf(key);
+  const { high, low } = murmurHash(key);
   return high * 0x20_0000 + (low >>> 11);
 }

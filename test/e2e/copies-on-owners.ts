@@ -6,7 +6,7 @@ import { clusterSchema, type ClusterPage } from '../../src/frontends/http/openap
 import { hasStatus, statusText, type KeyClient } from '../../src/program/api-client/key-client.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { parseRecord } from '../../src/core/ring/cluster-record-text.ts';
-import { partitionOf, tokenOf } from '../../src/core/ring/token.ts';
+import { murmurHash, partitionOf } from '../../src/core/ring/token.ts';
 
 export async function clusterPage(client: KeyClient): Promise<ClusterPage> {
   const reply = await client.request('GET', '/cluster');
@@ -36,7 +36,7 @@ export async function misplacedKeys(
   const all = keys ?? [...new Set([...held.values()].flatMap((each) => [...each]))];
   const misplaced = all.flatMap((key) => {
     const holders = [...nodes.keys()].filter((id) => held.get(id)?.has(key) === true).toSorted();
-    const owning = owners[partitionOf(tokenOf(Buffer.from(key)), owners.length)]?.toSorted() ?? [];
+    const owning = owners[partitionOf(murmurHash(Buffer.from(key)), owners.length)]?.toSorted() ?? [];
     assert.equal(owning.length, 3);
     return holders.join() === owning.join() ? [] : [`${key} is on ${holders.join()}, not ${owning.join()}`];
   });

@@ -9,6 +9,7 @@ import type { Dot } from '../../src/core/record/dot.ts';
 import { writtenOf, type History, type VersionWithHistory } from '../../src/core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { KeyState } from '../../src/replica/consensus/key-state.ts';
 import { withLateWrite } from '../../src/replica/consensus/late-writes.ts';
 import type { Promised } from '../../src/replica/consensus/paxos-phases.ts';
@@ -45,7 +46,7 @@ export interface Round {
 }
 
 const key = new Uint8Array([1]);
-const format = { checksum: crc32, placement: { level: latestLevel } };
+const format = { checksum: crc32, partitioner: murmur3, placement: { level: latestLevel } };
 const madeFromNothing = new Map<string, Version>();
 
 export function plainVersion(wallMs: number, value: string): Version {
@@ -118,7 +119,11 @@ function nextRecord(state: KeyState, ballot: Dot): StoredRecord {
 }
 
 function recordOf(dot: Dot, value: string, history: History | undefined): StoredRecord {
-  return encodeRecord({ key, dot, history, value: Buffer.from(value), tombstone: value === '' }, crc32);
+  return encodeRecord(
+    { key, dot, history, value: Buffer.from(value), tombstone: value === '' },
+    crc32,
+    murmur3,
+  );
 }
 
 function versionOf(record: StoredRecord, { changedAt, valueChangedAt }: TrueTimes): Version {

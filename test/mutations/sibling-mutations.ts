@@ -27,8 +27,8 @@ export const siblingMutations: readonly Mutation[] = [
     name: 'siblings-hints-keep-their-age',
     guarantee: 'the tombstone floor stays below the oldest write in a hint',
     file: merger,
-    find: 'recordOf(record.key, state, nextDot(held), checksum)',
-    replace: 'recordOf(record.key, state, dotOf(state, held.version.dot), checksum)',
+    find: 'recordOf(record, state, nextDot(held), checksum)',
+    replace: 'recordOf(record, state, dotOf(state, held.version.dot), checksum)',
     tests: mergerTests,
   },
   {

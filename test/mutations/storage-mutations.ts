@@ -6,6 +6,22 @@ import { uptimeMutations } from './uptime-mutations.ts';
 export const storageMutations: readonly Mutation[] = [
   ...uptimeMutations,
   {
+    name: 'store-refuses-another-partitioner',
+    guarantee: 'a store is never opened with tokens other than those it was written with',
+    file: 'src/storage/node-files/partitioner-marker.ts',
+    find: 'if (stored === undefined || stored === configured) return undefined;',
+    replace: 'if (stored === undefined || stored !== undefined) return undefined;',
+    tests: ['src/storage/partitioners.test.ts'],
+  },
+  {
+    name: 'hints-of-one-slot-have-their-own-table',
+    guarantee: 'keys that share a hash slot do not make the index quadratic',
+    file: 'src/storage/index/log-index.ts',
+    find: "this.partitioner.name === 'redis-slots' ? options.partitions : 1",
+    replace: '1',
+    tests: ['src/storage/partitioners.test.ts'],
+  },
+  {
     name: 'sync-before-acknowledge',
     guarantee: 'a write is synced before it is acknowledged',
     file: 'src/storage/log/log-writer.ts',
@@ -223,8 +239,8 @@ export const storageMutations: readonly Mutation[] = [
     name: 'checksum-on-read',
     guarantee: 'a record is verified whenever it is read, and a damaged one is never served',
     file: 'src/storage/log/entry-reader.ts',
-    find: 'if (read === length && this.#isIntact(bytes)) return recordAt(bytes, nameLength);',
-    replace: 'if (read === length) return recordAt(bytes, nameLength);',
+    find: 'if (read === length && this.#isIntact(bytes)) return this.#decode(bytes, nameLength);',
+    replace: 'if (read === length) return this.#decode(bytes, nameLength);',
     tests: ['src/storage/log-damage.test.ts'],
   },
   {

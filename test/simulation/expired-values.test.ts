@@ -5,7 +5,8 @@ import { test } from 'node:test';
 
 import { defaultTiming } from '../../src/core/config.ts';
 import { levelFor } from '../../src/core/ring/cluster-level.ts';
-import { tokenOf } from '../../src/core/ring/token.ts';
+import { murmurHash } from '../../src/core/ring/token.ts';
+import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { crc32 } from '../../src/core/crc32.ts';
 import { stubOf } from '../../src/core/record/expired-stub.ts';
 import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts';
@@ -95,7 +96,7 @@ function playOutage(
 }
 
 async function recordOn({ store }: SimNode, key: string): Promise<StoredRecord | undefined> {
-  return await store?.get(bytes(key), tokenOf(bytes(key)));
+  return await store?.get(bytes(key), murmurHash(bytes(key)));
 }
 
 function largeHash(key: string): string {
@@ -280,8 +281,11 @@ test('if all clocks are set back, a dropped value is absent for reads and update
 
 test('a round rewrites a stub as a tombstone, even if the clocks have been set back before its expiry', () => {
   const [key, dot] = [bytes('k'), { wallMs: 1_000, counter: 0, actor: 'n1.a' }];
-  const newest = stubOf(encodeRecord({ key, dot, value: bytes(value), expiresAtMs: 9_000 }, crc32), crc32);
-  const { content } = new KeyState({ newest, floorMs: 0 }, 2_000).write(tokenOf(key), {
+  const newest = stubOf(
+    encodeRecord({ key, dot, value: bytes(value), expiresAtMs: 9_000 }, crc32, murmur3),
+    crc32,
+  );
+  const { content } = new KeyState({ newest, floorMs: 0 }, 2_000).write(murmurHash(key), {
     ...dot,
     wallMs: 2_000,
   });
@@ -309,7 +313,7 @@ test('a stub that is replayed from a hint wins over the value that Paxos rewrote
     assert.equal(await ask(`SET ${key} other NX`, owners[0]), null);
     await wait(30);
     await compact();
-    assert.equal((await coordinator.store?.findHinted(bytes(key), tokenOf(bytes(key))))?.isStub, true);
+    assert.equal((await coordinator.store?.findHinted(bytes(key), murmurHash(bytes(key))))?.isStub, true);
     for (const node of cluster.nodes) node.hardware.jump(-hourMs);
     cluster.network.heal();
     await wait(10);

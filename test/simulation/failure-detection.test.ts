@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultTiming } from '../../src/core/config.ts';
+import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
 import type { SimCluster } from '../../src/sim/sim-cluster.ts';
 import { apiOf, second } from '../support/replica/stage-harness-contract.ts';
@@ -59,7 +60,7 @@ test('a node probes six nodes of another region per heartbeat, and all know of a
     await world.sleep(5 * second);
     let probes = 0;
     eu.network.beforeSend = (_, frame) => {
-      const message = decodeMessage(frame);
+      const message = decodeMessage(frame, murmur3);
       probes += Number(message.type === 'request' && message.request.kind === 'ping');
     };
     await world.sleep(4 * second);

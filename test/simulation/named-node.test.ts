@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Member, NodeId } from '../../src/core/config.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
 import { inMacrotask } from '../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
@@ -301,7 +302,7 @@ test('below level 5 nothing new is sent, and all name the first node that is up'
     assert.equal(stage.node('n2').api?.naming.failOver(), 'level-too-low');
     const events = await stage.follow(stage.node('n1'));
     cluster.network.beforeSend = (_, frame) =>
-      assert.doesNotMatch(JSON.stringify(decodeMessage(frame)), /naming|rumours/);
+      assert.doesNotMatch(JSON.stringify(decodeMessage(frame, murmur3)), /naming|rumours/);
     await stage.node('n1').stop();
     assert.deepEqual(events(), ['mymaster n1 1 n2 1']);
     assert.equal(await stage.agree(stage.others('n1'), 200, 'n1'), 'n2');

@@ -45,8 +45,11 @@ class Clients {
     if (pathname === '/ready') return answer(apiOf(node).naming.problem() === undefined ? 200 : 503, {}, '');
     if (pathname === '/ring') {
       const { record, settings } = apiOf(node).members;
+      const { partitioner } = apiOf(node);
       const members = record.members.map((member) => ({ ...member, clients: `${member.id}:80` }));
-      return json(ringForClients({ id: node.id, members: { record: { ...record, members }, settings } }));
+      return json(
+        ringForClients({ id: node.id, partitioner, members: { record: { ...record, members }, settings } }),
+      );
     }
     const { commands } = JSON.parse(body) as { commands: string[][] };
     const reply = await this.#counted.connect(node).ask(commands.flat().join(' '));
@@ -61,9 +64,13 @@ async function warmUp(client: Client, { world }: CountedCluster): Promise<void> 
   await world.sleep(1_000);
 }
 
-for (const nodes of [9, 30]) {
-  test(`on ${nodes} nodes, at least 95 of 100 INCRs take one round trip`, () =>
-    playCounted({ nodes, roundTripMs: 4 }, async (counted) => {
+for (const [nodes, partitioner] of [
+  [9, 'murmur3'],
+  [9, 'redis-slots'],
+  [30, 'murmur3'],
+] as const) {
+  test(`on ${nodes} nodes with ${partitioner}, at least 95 of 100 INCRs take one round trip`, () =>
+    playCounted({ nodes, config: { partitioner }, roundTripMs: 4 }, async (counted) => {
       const client = new Clients(counted).connect('n1');
       let quick = 0;
       for (let index = 0; index < 100; index++) {

@@ -10,6 +10,7 @@ replicas: 3
 founders: 3
 
 # Fields of nodes.json (docs/reference/configuration.md). The chart adds `nodes`, `tls`, `peerTls` and `users`.
+# Install a new cluster with `partitioner: redis-slots`. It is no default, because an existing cluster cannot change it.
 settings:
   partitions: 256
   'n': 3

@@ -11,7 +11,13 @@ import { dataDirectoryOf, openLocalCluster } from '../../server/local-cluster/lo
 import { defaultDataRoot } from '../../config/nodes-file-choice.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { remark, say } from '../../program/terminal.ts';
-import { lackOf, missingIn, readManifest, type BackupManifest } from '../../tools/backup/backup-manifest.ts';
+import {
+  findPartitioner,
+  lackOf,
+  missingIn,
+  readManifest,
+  type BackupManifest,
+} from '../../tools/backup/backup-manifest.ts';
 import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { mergeBackup } from '../../tools/backup/merge-backup.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
@@ -199,7 +205,8 @@ function refuseIncomplete(manifest: BackupManifest, { partial }: RestoreOptions)
 }
 
 /** Explains why a backup is incompatible with a nodes file; undefined if it is compatible. */
-function misfitOf({ record, replicas }: BackupManifest, settings: ClusterSettings): string | undefined {
+function misfitOf(manifest: BackupManifest, settings: ClusterSettings): string | undefined {
+  const { record, replicas } = manifest;
   const membersOf = (members: readonly { readonly id: string }[]): string =>
     members
       .map(({ id }) => id)
@@ -208,7 +215,10 @@ function misfitOf({ record, replicas }: BackupManifest, settings: ClusterSetting
   const [ofBackup, ofFile] = [membersOf(record.members), membersOf(settings.nodes)];
   if (ofBackup !== ofFile)
     return `The backup has the nodes ${ofBackup}, but ${settings.path} lists ${ofFile}.`;
-  const { partitions, quorum } = settings.config;
+  const { partitions, partitioner = 'murmur3', quorum } = settings.config;
+  if (findPartitioner(manifest) !== partitioner) {
+    return `The backup has the partitioner ${findPartitioner(manifest)}, but ${settings.path} specifies ${partitioner}.`;
+  }
   if (record.owners.length !== partitions) {
     return `The backup has ${record.owners.length} partitions, but ${settings.path} specifies ${partitions}.`;
   }

@@ -269,7 +269,8 @@ function nodesFileText(clusterName: string, machines: readonly Machine[]): strin
   return objectText([
     `"clusterName": ${JSON.stringify(clusterName)}`,
     `"nodes": ${listText(machines.map(entryOf))}`,
-    `"partitions": ${partitions}, "n": ${n}, "r": ${r}, "w": ${w}`,
+    `"partitions": ${partitions}, "partitioner": "redis-slots"`,
+    `"n": ${n}, "r": ${r}, "w": ${w}`,
     '"groups": ["{}", "bull:"]',
     `"tls": ${tls}`,
     `"peerTls": ${tls}`,

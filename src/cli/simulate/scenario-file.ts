@@ -11,6 +11,7 @@ import * as z from 'zod';
 import { defaultTiming } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
+import { partitionerNames } from '../../core/ring/partitioner.ts';
 import { clientLimits } from '../../frontends/client-limits.ts';
 import { seedMax } from '../../sim/kernel/sim-random.ts';
 import { faultKinds, type FaultKind } from '../../sim/plans/fault-kinds.ts';
@@ -76,6 +77,7 @@ const planSchema = object({
     .refine((value) => value >= 1 && value <= limits.partitionsMax && Number.isInteger(Math.log2(value)), {
       error: partitionsError,
     }),
+  partitioner: z.enum(partitionerNames, { error: 'must be "murmur3" or "redis-slots"' }).optional(),
   quorum: object({ n: integer(1, nodesMax), r: integer(1, nodesMax), w: integer(1, nodesMax) }),
   durability: durabilitySchema.default({ mode: 'always' }),
   quorumMode: z.enum(['sloppy', 'strict'], { error: 'must be "sloppy" or "strict"' }),

@@ -8,6 +8,7 @@ import type { KeyFilter } from '../key-branch.ts';
 import { keyBytes, keyOf, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';
+import type { Partitioner } from '../ring/partitioner.ts';
 
 /** A node's view of the key groups. It changes only between configuration epochs, while no request is in flight. */
 export class GroupKeys {
@@ -47,13 +48,13 @@ export class GroupKeys {
   }
 
   /** See `NamedGroups.filterFor`. */
-  filterFor(prefix: Uint8Array): KeyFilter {
-    return this.#groups.filterFor(prefix);
+  filterFor(prefix: Uint8Array, partitioner: Partitioner): KeyFilter {
+    return this.#groups.filterFor(prefix, partitioner);
   }
 
   /** See `NamedGroups.filterForExpiring`. */
-  filterForExpiring(fromMs: number): KeyFilter {
-    return this.#groups.filterForExpiring(fromMs);
+  filterForExpiring(fromMs: number, partitioner: Partitioner): KeyFilter {
+    return this.#groups.filterForExpiring(fromMs, partitioner);
   }
 
   has(key: KeyBytes): boolean {

@@ -12,8 +12,8 @@
 
 import type { KeyFilter } from '../key-branch.ts';
 import { beginsWith, keyBytes, type KeyBytes } from '../record/key-bytes.ts';
-import { tokenOf } from '../ring/token.ts';
 import { isLedger } from '../transactions/ledger.ts';
+import type { Partitioner } from '../ring/partitioner.ts';
 
 /** The name that creates a group for each hash tag. */
 export const byTag = '{}';
@@ -68,7 +68,7 @@ export class NamedGroups {
   }
 
   /** Builds an index filter for the records that may contain keys with this prefix. The prefix must not be empty. */
-  filterFor(prefix: Uint8Array): KeyFilter {
+  filterFor(prefix: Uint8Array, { tokenOf }: Partitioner): KeyFilter {
     const tag = this.#isByTag ? tagOf(keyBytes(prefix)) : undefined;
     const groups = tag === undefined ? this.namedRecords : [tag];
     const tokens = groups.map((key) => tokenOf(key));
@@ -76,7 +76,7 @@ export class NamedGroups {
   }
 
   /** Builds an index filter for the records that may contain expiring keys. It skips records that were written before `expiringFromMs`. */
-  filterForExpiring(expiringFromMs: number): KeyFilter {
+  filterForExpiring(expiringFromMs: number, { tokenOf }: Partitioner): KeyFilter {
     const tokens = this.namedRecords.map((key) => tokenOf(key));
     return { prefixes: [], hasTags: this.#isByTag, tokens, expiringFromMs };
   }

@@ -6,7 +6,7 @@
  */
 
 import { readUint32, writeUint32 } from '../bytes.ts';
-import { tokenOf } from '../ring/token.ts';
+import { murmurHash } from '../ring/token.ts';
 
 /** The sizes of the hash prefix and the score prefix of a key. */
 export const [hashBytes, scoreBytes] = [4, 8];
@@ -16,7 +16,7 @@ const scoreView = new DataView(new ArrayBuffer(scoreBytes));
 
 export function keyOfName(name: Uint8Array): Uint8Array {
   const key = new Uint8Array(hashBytes + name.length);
-  writeUint32(key, 0, tokenOf(name).high);
+  writeUint32(key, 0, murmurHash(name).high);
   key.set(name, hashBytes);
   return key;
 }

@@ -8,6 +8,7 @@ import { copyHistoryAfter } from './copied-history.ts';
 import { hideFields } from './hidden-fields.ts';
 import { ancestorsMax, historyAfter, longAncestorsMax, type History } from './history.ts';
 import { encodeRecord, type StoredRecord } from './record.ts';
+import { murmur3 } from '../ring/partitioner.ts';
 
 const key = Uint8Array.of(1);
 
@@ -31,7 +32,7 @@ test('a copied history is encoded exactly like a decoded one', () => {
     for (const { afterMs, actor, kind, limit: drawnLimit } of drawn) {
       const dot = { wallMs: (base?.wallMs ?? 1_000_000) + afterMs, counter: 0, actor };
       const encode = (history: History | undefined): StoredRecord =>
-        encodeRecord({ key, dot, history }, crc32);
+        encodeRecord({ key, dot, history }, crc32, murmur3);
       const limit =
         typeof drawnLimit === 'number' ? drawnLimit : { dot, isContended: drawnLimit === 'contended' };
       const copied = base && copyHistoryAfter(base, limit);

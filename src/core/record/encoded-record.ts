@@ -3,7 +3,8 @@
 import { readUint16, readUint48 } from '../bytes.ts';
 import { outOfRange, StoreError } from '../errors.ts';
 import { recordKeyOffset, tombstoneFlag } from './record.ts';
-import { tokenOf, type Token } from '../ring/token.ts';
+import type { Token } from '../ring/token.ts';
+import type { Partitioner } from '../ring/partitioner.ts';
 
 /** Offset of the 48-bit expiry in an encoded record with a key of this length. */
 export function recordExpiryOffset(keyLength: number): number {
@@ -14,11 +15,16 @@ export function recordExpiryOffset(keyLength: number): number {
  * Computes the token (key hash) of the encoded record from `start` to `end`. The record must already have been verified. Throws
  * `RECORD_INVALID` if the key extends past `end`.
  */
-export function tokenOfEncoded(bytes: Uint8Array, start: number, end: number): Token {
+export function tokenOfEncoded(
+  bytes: Uint8Array,
+  partitioner: Partitioner,
+  start: number,
+  end: number,
+): Token {
   const keyStart = start + recordKeyOffset;
   const keyEnd = keyStart + readUint16(bytes, start + 6);
   if (keyEnd > end) throw new StoreError('RECORD_INVALID', 'the key extends past the end of the record');
-  return tokenOf(bytes, keyStart, keyEnd);
+  return partitioner.tokenOf(bytes, keyStart, keyEnd);
 }
 
 /** Whether the encoded record at `start` is a tombstone or has an expiry time. The record must already have been verified. */

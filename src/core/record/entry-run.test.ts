@@ -8,7 +8,8 @@ import { runOf } from '../../../test/support/core/entry-run-contract.ts';
 import { StoreError } from '../errors.ts';
 import { keyBytes } from './key-bytes.ts';
 import { encodeRecord, verifyRecord, type StoredRecord } from './record.ts';
-import { tokenOf } from '../ring/token.ts';
+import { murmurHash } from '../ring/token.ts';
+import { murmur3 } from '../ring/partitioner.ts';
 
 const records: fc.Arbitrary<readonly StoredRecord[]> = fc.array(
   fc
@@ -24,7 +25,7 @@ const records: fc.Arbitrary<readonly StoredRecord[]> = fc.array(
         actor: fc.constantFrom('n1.x', 'n2.longer'),
       }),
     })
-    .map((fields) => encodeRecord(fields, crc32)),
+    .map((fields) => encodeRecord(fields, crc32, murmur3)),
   { maxLength: 12 },
 );
 
@@ -33,7 +34,7 @@ test('a run decodes to its original records, at any offset in a message', () => 
     fc.property(records, fc.nat(9), (written, before) => {
       const run = runOf(written);
       const message = Uint8Array.from([...new Uint8Array(before), ...run.source]);
-      const read = decodeRun(message, before, run.checksum, 12);
+      const read = decodeRun(message, murmur3, before, run.checksum, 12);
       assert.equal(crc32(message, 0, read.start, read.end), read.checksum);
       assert.deepEqual(
         read.records.map(({ bytes }) => [...bytes]),
@@ -61,11 +62,15 @@ test('records written together are encoded as each would be alone, under consecu
   fc.assert(
     fc.property(fc.array(version, { maxLength: 12 }), fc.nat(0xffff - 12), (versions, counter) => {
       const dot = { wallMs: 1_790_000_000_123, counter, actor: 'n1.x' };
-      const together = versions.map((each) => ({ ...each, ...keyBytes(each.key), token: tokenOf(each.key) }));
+      const together = versions.map((each) => ({
+        ...each,
+        ...keyBytes(each.key),
+        token: murmurHash(each.key),
+      }));
       const run = encodeRun(together, dot, crc32);
       const alone = runOf(
         versions.map((each, index) =>
-          encodeRecord({ ...each, dot: { ...dot, counter: counter + index } }, crc32),
+          encodeRecord({ ...each, dot: { ...dot, counter: counter + index } }, crc32, murmur3),
         ),
       );
       assert.deepEqual(run.source, alone.source);
@@ -91,7 +96,8 @@ test('an invalid run is refused, and never read past its end', () => {
       const damaged = source.slice(0, source.length - (cut % 3));
       if (damaged.length > 0) damaged[at % damaged.length] = byte;
       try {
-        for (const { end } of decodeRun(damaged, 0, checksum, 12).records) assert.ok(end <= damaged.length);
+        for (const { end } of decodeRun(damaged, murmur3, 0, checksum, 12).records)
+          assert.ok(end <= damaged.length);
       } catch (error) {
         assert.ok(error instanceof StoreError, String(error));
       }
@@ -101,11 +107,11 @@ test('an invalid run is refused, and never read past its end', () => {
 
 test('an entry whose length does not match its record is refused', () => {
   const fields = { key: Uint8Array.of(1), dot: { wallMs: 1, counter: 0, actor: 'n1.x' } };
-  const { source, checksum } = runOf([encodeRecord(fields, crc32)]);
+  const { source, checksum } = runOf([encodeRecord(fields, crc32, murmur3)]);
   const longer = Uint8Array.from([...source, 0]);
   longer[3] = source.length + 1;
-  assert.throws(() => decodeRun(longer, 0, checksum, 1), { code: 'RECORD_INVALID' });
+  assert.throws(() => decodeRun(longer, murmur3, 0, checksum, 1), { code: 'RECORD_INVALID' });
   const short = Uint8Array.from(source);
   short[3] = entryHeaderBytes - 1;
-  assert.throws(() => decodeRun(short, 0, checksum, 1), { code: 'FRAME_INVALID' });
+  assert.throws(() => decodeRun(short, murmur3, 0, checksum, 1), { code: 'FRAME_INVALID' });
 });

@@ -9,6 +9,8 @@ import { stubOf } from './expired-stub.ts';
 import { hideFields } from './hidden-fields.ts';
 import { compareVersions } from './merge.ts';
 import { decodeRecord, encodeRecord, readsAsDeleted, recordChecksum, verifyRecord } from './record.ts';
+import { murmur3 } from '../ring/partitioner.ts';
+import { murmurHash } from '../ring/token.ts';
 
 const key = new TextEncoder().encode('session');
 const dot = { wallMs: 5_000, counter: 1, actor: 'n1.a' };
@@ -40,13 +42,13 @@ const expiring = fc
       history.map((each) => hideFields(each, 8)),
     ),
   })
-  .map((fields) => encodeRecord({ ...fields, dot }, crc32));
+  .map((fields) => encodeRecord({ ...fields, dot }, crc32, murmur3));
 
 test('a stub is the same version without its value, and passes verification', () => {
   const defined = (fields: object | undefined): unknown => JSON.parse(JSON.stringify(fields ?? null));
   fc.assert(
     fc.property(expiring, (whole) => {
-      const stub = decodeRecord(stubOf(whole, crc32)?.bytes ?? assert.fail('no stub'));
+      const stub = decodeRecord(stubOf(whole, crc32)?.bytes ?? assert.fail('no stub'), murmur3);
       assert.ok(verifyRecord(stub, crc32));
       assert.equal(recordChecksum(stub, crc32), crc32(stub.bytes));
       assert.equal(compareVersions(stub.version, whole.version), 0);
@@ -58,7 +60,7 @@ test('a stub is the same version without its value, and passes verification', ()
 });
 
 test('a stub reads as absent even on a clock that has not reached its expiry', () => {
-  const whole = encodeRecord({ key, dot, value, expiresAtMs: 9_000 }, crc32);
+  const whole = encodeRecord({ key, dot, value, expiresAtMs: 9_000 }, crc32, murmur3);
   const stub = stubOf(whole, crc32) ?? assert.fail('no stub');
   assert.deepEqual(
     [whole, stub, stub.version].map((each) => readsAsDeleted(each, 0)),
@@ -68,11 +70,11 @@ test('a stub reads as absent even on a clock that has not reached its expiry', (
 });
 
 test('a corrupt record, a B+tree and a tiny value get no stub', () => {
-  const corrupt = encodeRecord({ key, dot, value, expiresAtMs: 9_000 }, crc32);
+  const corrupt = encodeRecord({ key, dot, value, expiresAtMs: 9_000 }, crc32, murmur3);
   corrupt.version.value[3] = 8;
   const root = { history: { ancestors: [], isWhole: true, repeats: false }, isTree: true };
-  const tree = encodeRecord({ key, dot, value, expiresAtMs: 9_000, ...root }, crc32);
-  const tiny = encodeRecord({ key, dot, value: Uint8Array.of(1), expiresAtMs: 9_000 }, crc32);
+  const tree = encodeRecord({ key, dot, value, expiresAtMs: 9_000, ...root }, crc32, murmur3);
+  const tiny = encodeRecord({ key, dot, value: Uint8Array.of(1), expiresAtMs: 9_000 }, crc32, murmur3);
   for (const record of [corrupt, tree, tiny]) assert.equal(stubOf(record, crc32), undefined);
 });
 
@@ -80,12 +82,20 @@ test('the stub of a key with siblings still supersedes the siblings that its val
   const older = { ...dot, wallMs: 4_000 };
   const joined = (sibling: typeof dot, expiresAtMs: number): ReturnType<typeof recordOf> => {
     const siblings = [{ dot: sibling, contentType: '', expiresAtMs, value }];
-    return recordOf(key, { siblings, seen: seenOne(sibling) }, { ...sibling, actor: joinedActor }, crc32);
+    return recordOf(
+      { key: key, token: murmurHash(key) },
+      { siblings, seen: seenOne(sibling) },
+      { ...sibling, actor: joinedActor },
+      crc32,
+    );
   };
   const replaced = joined(older, 0);
   const { seen } = siblingsOf(joinRecords(replaced, joined(dot, 9_000), crc32));
   const state = { siblings: siblingsOf(joined(dot, 9_000)).siblings, seen };
-  const stub = stubOf(recordOf(key, state, { ...dot, actor: joinedActor }, crc32), crc32);
+  const stub = stubOf(
+    recordOf({ key: key, token: murmurHash(key) }, state, { ...dot, actor: joinedActor }, crc32),
+    crc32,
+  );
   assert.ok(stub !== undefined && stub.length < 200 && verifyRecord(stub, crc32));
   assert.deepEqual(siblingsOf(stub).seen, seen);
   assert.deepEqual(siblingsOf(joinRecords(replaced, stub, crc32)).siblings, []);

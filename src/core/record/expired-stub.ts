@@ -46,7 +46,11 @@ export function stubOf(record: StoredRecord, checksum: Checksum): StoredRecord |
   const context = hasSiblings
     ? { contentType: siblingsType, value: encodeSiblings({ siblings: [], seen: siblingsOf(record).seen }) }
     : {};
-  const bare = encodeRecord({ key, dot: version.dot, history, expiresAtMs, ...context }, checksum);
+  const bare = encodeRecord(
+    { key, dot: version.dot, history, expiresAtMs, ...context },
+    checksum,
+    record.token,
+  );
   if (bare.length + taggedHeadBytes + fillerBytes >= record.length) return undefined;
   const stub = withChecksum(bare, record.checksum, checksum);
   assert(verifyRecord(stub, checksum), 'expected a stub to match the checksum of its version');
@@ -71,7 +75,7 @@ function withChecksum(bare: StoredRecord, wanted: number, checksum: Checksum): S
   const before = checksum(bytes, checksum(bare.key), versionAt + versionField.valueLength, fillerAt);
   const filler = crcBefore(bytes.subarray(fillerAt), wanted) ^ before;
   new DataView(bytes.buffer).setInt32(fillerAt, filler, true);
-  return decodeRecord(bytes, 0, bytes.length, bare.token);
+  return decodeRecord(bytes, bare.token);
 }
 
 /** Runs CRC-32 backwards: returns the checksum that, continued over `bytes`, results in `after` (Stigge et al., "Reversing CRC", 2006). */

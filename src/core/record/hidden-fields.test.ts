@@ -4,6 +4,7 @@ import { crc32 } from '../crc32.ts';
 import { hideFields } from './hidden-fields.ts';
 import { ancestorOf, ancestorsMax, fateOf, historyAfter, writtenOf, type History } from './history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
+import { murmur3 } from '../ring/partitioner.ts';
 
 const key = new TextEncoder().encode('hits');
 const dotAt = (wallMs: number) => ({ wallMs, counter: 0, actor: 'n1.a' });
@@ -11,8 +12,12 @@ const written = { wallMs: 5, counter: 3 };
 const lastTransaction = { wallMs: 20, counter: 7 };
 
 function stored(wallMs: number, history: History): StoredRecord {
-  const record = encodeRecord({ key, dot: dotAt(wallMs), history: hideFields(history, ancestorsMax) }, crc32);
-  return decodeRecord(record.bytes);
+  const record = encodeRecord(
+    { key, dot: dotAt(wallMs), history: hideFields(history, ancestorsMax) },
+    crc32,
+    murmur3,
+  );
+  return decodeRecord(record.bytes, murmur3);
 }
 
 const first = stored(10, historyAfter(undefined));
@@ -54,7 +59,7 @@ test('the time of an import does not apply to a version that a level 1 node has 
     const { ancestors, isWhole } = hideFields({ ...historyAfter(held), written }, ancestorsMax);
     // Such a node lists all entries after the version that it changes.
     const history = { ancestors: [ancestorOf(dotAt(30)), ...ancestors], isWhole, repeats: false };
-    const made = encodeRecord({ key, dot: dotAt(40), history }, crc32);
+    const made = encodeRecord({ key, dot: dotAt(40), history }, crc32, murmur3);
     assert.equal(writtenOf(made).wallMs, 40);
     assert.deepEqual(
       [25, 30, 35].map((wallMs) => fateOf(dotAt(wallMs), made, 0)),

@@ -13,6 +13,7 @@ import {
   writtenOf,
 } from './history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
+import { murmur3 } from '../ring/partitioner.ts';
 
 const key = new TextEncoder().encode('hits');
 
@@ -23,7 +24,8 @@ function dotAt(wallMs: number, actor = 'n1.a'): Dot {
 /** Builds a chain of versions on `held`, and returns the newest. */
 function line(stamps: readonly number[], held?: StoredRecord): StoredRecord | undefined {
   return stamps.reduce<StoredRecord | undefined>(
-    (before, wallMs) => encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(before) }, crc32),
+    (before, wallMs) =>
+      encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(before) }, crc32, murmur3),
     held,
   );
 }
@@ -42,16 +44,17 @@ test('the fate of an attempt older than all listed ancestors is unknown', () => 
   assert.equal(held?.history?.ancestors.length, ancestorsMax);
   assert.equal(fateOf(dotAt(100), held, 0), 'unknown');
   assert.equal(fateOf(dotAt(102), held, 0), 'took-effect');
-  const plain = encodeRecord({ key, dot: dotAt(50) }, crc32);
+  const plain = encodeRecord({ key, dot: dotAt(50) }, crc32, murmur3);
   assert.equal(fateOf(dotAt(40), plain, 0), 'unknown');
   assert.equal(fateOf(dotAt(40), line([60], plain), 0), 'unknown');
   assert.equal(fateOf(dotAt(55), line([60], plain), 0), 'never');
 });
 
 test('a value from a plain write is recognizable as such until an atomic update', () => {
-  const plain = encodeRecord({ key, dot: dotAt(50) }, crc32);
+  const plain = encodeRecord({ key, dot: dotAt(50) }, crc32, murmur3);
   const repeated = [60, 70].reduce(
-    (held, wallMs) => encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(held, true) }, crc32),
+    (held, wallMs) =>
+      encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(held, true) }, crc32, murmur3),
     plain,
   );
   assert.deepEqual([plain, repeated].map(isPlainValue), [true, true]);
@@ -59,6 +62,7 @@ test('a value from a plain write is recognizable as such until an atomic update'
   const changedAndRepeated = encodeRecord(
     { key, dot: dotAt(90), history: historyAfter(changed, true) },
     crc32,
+    murmur3,
   );
   assert.deepEqual([changed, changedAndRepeated].map(isPlainValue), [false, false]);
 });
@@ -67,7 +71,10 @@ test('a tree lists more ancestors, and they survive encoding', () => {
   const stamps = Array.from({ length: longAncestorsMax + 3 }, (_, index) => 100 + index);
   const held = stamps.reduce<StoredRecord | undefined>((before, wallMs) => {
     const history = historyAfter(before, false, longAncestorsMax);
-    return decodeRecord(encodeRecord({ key, dot: dotAt(wallMs), history, isTree: true }, crc32).bytes);
+    return decodeRecord(
+      encodeRecord({ key, dot: dotAt(wallMs), history, isTree: true }, crc32, murmur3).bytes,
+      murmur3,
+    );
   }, undefined);
   assert.deepEqual(
     [101, 102].map((wallMs) => fateOf(dotAt(wallMs), held, 0)),
@@ -85,7 +92,8 @@ test('the fate of an attempt below the tombstone floor is unknown', () => {
 /** The record after a rewrite under each of these ballots. */
 function repeated(held: StoredRecord | undefined, stamps: readonly number[]): StoredRecord {
   const last = stamps.reduce<StoredRecord | undefined>(
-    (before, wallMs) => encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(before, true) }, crc32),
+    (before, wallMs) =>
+      encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(before, true) }, crc32, murmur3),
     held,
   );
   return last ?? assert.fail();
@@ -132,7 +140,7 @@ test('an imported value reports when it was first written, until it is updated',
   const written = { wallMs: 5, counter: 3 };
   for (const held of [line([10, 20]), undefined]) {
     const history = { ...historyAfter(held), written };
-    const brought = encodeRecord({ key, dot: dotAt(30), history }, crc32);
+    const brought = encodeRecord({ key, dot: dotAt(30), history }, crc32, murmur3);
     assert.deepEqual(writtenOf(brought), written);
     assert.deepEqual(writtenOf(repeated(brought, [40, 50, 60])), written);
     assert.equal(isValueOf(repeated(brought, [40, 50]), dotAt(5)), false);
@@ -149,12 +157,13 @@ test('a value names the last multi-key transaction that it depends on, however m
   const transaction = { wallMs: 20, counter: 3 };
   const first = line([10]);
   const history = { ...historyAfter(first), lastTransaction: transaction };
-  const held = encodeRecord({ key, dot: dotAt(20), history }, crc32);
+  const held = encodeRecord({ key, dot: dotAt(20), history }, crc32, murmur3);
   const later = line(
     Array.from({ length: 2 * ancestorsMax }, (_, index) => 30 + index),
     held,
   );
-  const repeated = later && encodeRecord({ key, dot: dotAt(90), history: historyAfter(later, true) }, crc32);
+  const repeated =
+    later && encodeRecord({ key, dot: dotAt(90), history: historyAfter(later, true) }, crc32, murmur3);
   assert.deepEqual(
     [first, held, later, repeated].map((record) => record?.history?.lastTransaction),
     [undefined, transaction, transaction, transaction],

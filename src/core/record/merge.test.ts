@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { crc32 } from '../crc32.ts';
 import { compareVersions, mergeRecords, supersedes } from './merge.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
+import { murmur3 } from '../ring/partitioner.ts';
 
 const key = Uint8Array.of(0xff, 0x00, 0x41);
 
@@ -19,14 +20,14 @@ const anyRecord: fc.Arbitrary<StoredRecord> = fc
     contentType: fc.constantFrom('', 'text/plain'),
   })
   .map(({ wallMs, counter, actor, ...fields }) =>
-    encodeRecord({ ...fields, key, dot: { wallMs, counter, actor } }, crc32),
+    encodeRecord({ ...fields, key, dot: { wallMs, counter, actor } }, crc32, murmur3),
   );
 
 /** A copy of a record with another checksum: both versions have the same digest otherwise. */
 function withChecksum(record: StoredRecord, checksum: number): StoredRecord {
   const bytes = record.bytes.slice();
   new DataView(bytes.buffer).setUint32(12 + key.length, checksum);
-  return decodeRecord(bytes);
+  return decodeRecord(bytes, murmur3);
 }
 
 const collidingRecord = anyRecord.map((record) => withChecksum(record, 7));
@@ -96,7 +97,7 @@ function recordAt(
 ): StoredRecord {
   const { tombstone = false, value = '' } = fields;
   const dot = { wallMs, counter: 0, actor: 'n1.a' };
-  return encodeRecord({ key, dot, tombstone, value: new TextEncoder().encode(value) }, crc32);
+  return encodeRecord({ key, dot, tombstone, value: new TextEncoder().encode(value) }, crc32, murmur3);
 }
 
 test('a tombstone wins over an older value, and a newer value over a tombstone', () => {
@@ -120,6 +121,10 @@ test('if a value and a tombstone have the same dot, the tombstone wins, whatever
 });
 
 test('records of two keys are never merged', () => {
-  const other = encodeRecord({ key: Uint8Array.of(1), dot: { wallMs: 9, counter: 0, actor: 'n1.a' } }, crc32);
+  const other = encodeRecord(
+    { key: Uint8Array.of(1), dot: { wallMs: 9, counter: 0, actor: 'n1.a' } },
+    crc32,
+    murmur3,
+  );
   assert.throws(() => mergeRecords(recordAt(1, {}), other), { code: 'INTERNAL' });
 });

@@ -17,7 +17,8 @@ import {
   verifyRecord,
   type StoredRecord,
 } from './record.ts';
-import { tokenOf } from '../ring/token.ts';
+import { murmurHash } from '../ring/token.ts';
+import { murmur3 } from '../ring/partitioner.ts';
 
 const checksum: Checksum = (bytes, seed, start = 0, end = bytes.length) =>
   zlib.crc32(bytes.subarray(start, end), seed);
@@ -82,7 +83,7 @@ const versionOffset = 12 + some.key.length;
 /** The reason why bytes are refused: an error code, or `checksum`; undefined for a valid record. */
 function disbelief(bytes: Uint8Array): string | undefined {
   try {
-    return verifyRecord(decodeRecord(bytes), checksum) ? undefined : 'checksum';
+    return verifyRecord(decodeRecord(bytes, murmur3), checksum) ? undefined : 'checksum';
   } catch (error) {
     assert.ok(error instanceof StoreError, 'only a StoreError refuses bytes');
     return error.code;
@@ -91,7 +92,7 @@ function disbelief(bytes: Uint8Array): string | undefined {
 
 /** A record with some bytes changed, and a matching checksum. */
 function forged(change: (bytes: Uint8Array) => void): Uint8Array {
-  const bytes = encodeRecord(some, checksum).bytes.slice();
+  const bytes = encodeRecord(some, checksum, murmur3).bytes.slice();
   change(bytes);
   writeUint32(
     bytes,
@@ -118,15 +119,15 @@ function checkFields(record: StoredRecord, fields: Required<VersionFields>): voi
     { ...fields, dot: { ...fields.dot } },
   );
   assert.equal(record.agreed, fields.history !== undefined);
-  assert.deepEqual(record.token, tokenOf(fields.key));
+  assert.deepEqual(record.token, murmurHash(fields.key));
 }
 
 test('a record decodes to what was encoded, and its bytes are its wire format', () => {
   fc.assert(
     fc.property(anyFields, (fields) => {
-      const encoded = encodeRecord(fields, checksum);
+      const encoded = encodeRecord(fields, checksum, murmur3);
       checkFields(encoded, fields);
-      const decoded = decodeRecord(encoded.bytes.slice());
+      const decoded = decodeRecord(encoded.bytes.slice(), murmur3);
       checkFields(decoded, fields);
       assert.ok(verifyRecord(decoded, checksum));
       assert.equal(decoded.version.checksum, encoded.version.checksum);
@@ -140,14 +141,14 @@ test('a record decodes to what was encoded, and its bytes are its wire format', 
 test('the checksum of a whole record follows from that of its version', () => {
   fc.assert(
     fc.property(anyFields, (fields) => {
-      const record = encodeRecord(fields, checksum);
+      const record = encodeRecord(fields, checksum, murmur3);
       assert.equal(recordChecksum(record, checksum), checksum(record.bytes));
     }),
   );
 });
 
 test('a record without optional fields has an empty value without type that never expires', () => {
-  const record = encodeRecord({ key: some.key, dot: some.dot }, checksum);
+  const record = encodeRecord({ key: some.key, dot: some.dot }, checksum, murmur3);
   const empty = {
     value: new Uint8Array(0),
     contentType: '',
@@ -179,6 +180,7 @@ test('a record with the largest fields fits into recordBytesMax', () => {
       isTree: true,
     },
     checksum,
+    murmur3,
   );
   assert.equal(record.bytes.length, recordBytesMax({ keyBytes: key.length, valueBytes: some.value.length }));
 });
@@ -186,7 +188,7 @@ test('a record with the largest fields fits into recordBytesMax', () => {
 test('a record with any one bit flipped is refused', () => {
   fc.assert(
     fc.property(anyFields, (fields) => {
-      const { bytes } = encodeRecord(fields, checksum);
+      const { bytes } = encodeRecord(fields, checksum, murmur3);
       for (let bit = 0; bit < bytes.length * 8; bit++) {
         const changed = bytes.slice();
         changed[bit >>> 3] = (changed[bit >>> 3] ?? 0) ^ (1 << (bit & 7));
@@ -198,7 +200,7 @@ test('a record with any one bit flipped is refused', () => {
 });
 
 test('a record with any byte replaced, or a truncated or extended record, is refused', () => {
-  const { bytes } = encodeRecord(some, checksum);
+  const { bytes } = encodeRecord(some, checksum, murmur3);
   for (let offset = 0; offset < bytes.length; offset++) {
     for (let byte = 0; byte < 256; byte++) {
       if (byte === bytes[offset]) continue;
@@ -252,7 +254,9 @@ test('text that would break out of a header is refused, from a writer and from t
     assert.equal(disbelief(forged((bytes) => (bytes[contentTypeOffset] = code))), 'RECORD_INVALID');
     assert.equal(disbelief(forged((bytes) => (bytes[actorOffset] = code))), 'RECORD_INVALID');
     const contentType = String.fromCharCode(code);
-    assert.throws(() => encodeRecord({ ...some, contentType }, checksum), { code: 'RECORD_INVALID' });
+    assert.throws(() => encodeRecord({ ...some, contentType }, checksum, murmur3), {
+      code: 'RECORD_INVALID',
+    });
   }
   // The actor is a part of the quoted ETag.
   for (const code of [0x20, 0x22]) {
@@ -286,7 +290,7 @@ test('fields out of range are refused instead of being truncated', () => {
   ];
   cases.forEach((fields, index) => {
     assert.throws(
-      () => encodeRecord({ ...some, ...fields }, checksum),
+      () => encodeRecord({ ...some, ...fields }, checksum, murmur3),
       { code: 'RECORD_INVALID' },
       `case ${index}`,
     );
@@ -294,7 +298,7 @@ test('fields out of range are refused instead of being truncated', () => {
 });
 
 test('a version reads as deleted when it is a tombstone, or from the instant of its expiry', () => {
-  const version = encodeRecord(some, checksum).version;
+  const version = encodeRecord(some, checksum, murmur3).version;
   assert.equal(readsAsDeleted(version, some.expiresAtMs - 1), false);
   assert.equal(readsAsDeleted(version, some.expiresAtMs), true);
   assert.equal(readsAsDeleted({ ...version, expiresAtMs: 0 }, 2 ** 48), false);

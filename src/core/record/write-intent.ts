@@ -19,6 +19,7 @@ import { StoreError } from '../errors.ts';
 import type { Dot } from './dot.ts';
 import { historyAfter } from './history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
+import type { Token } from '../ring/token.ts';
 
 const format = 1;
 const headBytes = 6;
@@ -36,7 +37,7 @@ export interface WriteIntent {
 export type Resolution = 'before' | 'after';
 
 export function encodeIntent(
-  { key, dot }: { readonly key: Uint8Array; readonly dot: Dot },
+  { key, token, dot }: { readonly key: Uint8Array; readonly token: Token; readonly dot: Dot },
   { ledger, before, after }: WriteIntent,
   checksum: Checksum,
 ): StoredRecord {
@@ -50,7 +51,7 @@ export function encodeIntent(
   // The intent's history lists only the version that it replaces. Older ancestors are in the histories of the two images.
   const { ancestors } = historyAfter(before && { ...before.version.dot, history: undefined });
   const history = { ancestors, isWhole: false, repeats: false };
-  return encodeRecord({ key, dot, value: writer.frame, history, isIntent: true }, checksum);
+  return encodeRecord({ key, dot, value: writer.frame, history, isIntent: true }, checksum, token);
 }
 
 /** Decodes a write intent. Throws `FORMAT_UNSUPPORTED` for an unknown format, and `RECORD_INVALID` for malformed bytes. */
@@ -67,7 +68,7 @@ export function decodeIntent({ token, version: { value } }: StoredRecord): Write
   );
   const ledger = reader.bytes(reader.uint8());
   const recordIn = (length: number): StoredRecord | undefined =>
-    length === 0 ? undefined : decodeRecord(reader.bytes(length), 0, length, token);
+    length === 0 ? undefined : decodeRecord(reader.bytes(length), token);
   const before = recordIn(reader.uint32());
   return { ledger, before, after: recordIn(reader.restBytes) ?? before };
 }

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { partitionsFor, type Member, type NodeId } from '../config.ts';
 import { fairShares, zonesOf } from './placement-shares.ts';
 import { computePlacement, placementFingerprint, type PlacementTable } from './placement.ts';
-import { partitionOf, tokenOf } from './token.ts';
+import { murmurHash, partitionOf } from './token.ts';
 
 function nodeId(number: number): NodeId {
   return `n${number}` as NodeId;
@@ -297,7 +297,7 @@ test('three nodes with 64 vnodes each own equal shares, and so do sequential key
   const perPartition = new Array<number>(partitions).fill(0);
   const perNode = new Map<NodeId, number>();
   for (let number = 0; number < keys; number++) {
-    const partition = partitionOf(tokenOf(new TextEncoder().encode(`key:${number}`)), partitions);
+    const partition = partitionOf(murmurHash(new TextEncoder().encode(`key:${number}`)), partitions);
     perPartition[partition] = (perPartition[partition] ?? 0) + 1;
     const owner = table.owners(partition)[0] ?? nodeId(0);
     perNode.set(owner, (perNode.get(owner) ?? 0) + 1);

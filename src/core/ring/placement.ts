@@ -23,7 +23,7 @@ import { assignLeads } from './placement-leads.ts';
 import { assignOwners } from './placement-owners.ts';
 import { machinesOf, spreadOverMachines, type Machines } from './placement-machines.ts';
 import { wholeShares, zonesOf } from './placement-shares.ts';
-import { tokenOf } from './token.ts';
+import { murmurHash } from './token.ts';
 
 export interface PlacementTable {
   readonly epoch: number;
@@ -256,7 +256,7 @@ function memberOf(rank: number): number {
 }
 
 function hashOfId(id: NodeId): number {
-  return tokenOf(Uint8Array.from(id, (character) => character.charCodeAt(0))).high;
+  return murmurHash(Uint8Array.from(id, (character) => character.charCodeAt(0))).high;
 }
 
 /** MurmurHash3's finalizer: a permutation of the 32-bit integers that maps adjacent inputs far apart. The result is unsigned. */

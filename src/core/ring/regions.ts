@@ -13,6 +13,7 @@
 
 import type { NodeId, QuorumSettings, SharedSettings } from '../config.ts';
 import { crc32 } from '../crc32.ts';
+import type { PartitionerName } from './partitioner.ts';
 
 /** A node of another region. */
 export interface RegionNode {
@@ -112,6 +113,8 @@ export interface RegionOffer {
   readonly version: number;
   readonly level: number;
   readonly partitions: number;
+  /** Absent for `murmur3`, as in the offers of earlier releases. */
+  readonly partitioner?: PartitionerName;
   readonly quorum: QuorumSettings;
   readonly nodes: readonly RegionNode[];
   readonly settings: Required<SharedSettings>;
@@ -131,6 +134,7 @@ export function problemBetween(here: RegionOffer, other: RegionOffer): string | 
   const { n, r, w } = here.quorum;
   return (
     differs('numbers of partitions', here.partitions, other.partitions) ??
+    differs('partitioners', here.partitioner ?? 'murmur3', other.partitioner ?? 'murmur3') ??
     differs('quorums', { n, r, w }, { n: other.quorum.n, r: other.quorum.r, w: other.quorum.w }) ??
     differs('compatibility levels', here.level, other.level)
   );

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareTokens, partitionOf, tokenOf, type Token } from './token.ts';
+import { compareTokens, murmurHash, partitionOf, type Token } from './token.ts';
 
 /**
  * MurmurHash3_x86_128 after Austin Appleby's C source, in BigInt and with a seed: the reference for the tests. Returns the
@@ -84,20 +84,20 @@ test('the token of a key is the first half of its MurmurHash3_x86_128 with seed 
       const buffer = new Uint8Array(key.length + 20).fill(0xee);
       buffer.set(key, offset);
       const expected = referenceToken(key);
-      assert.deepEqual(tokenOf(key), expected);
-      assert.deepEqual(tokenOf(buffer.subarray(offset, offset + key.length)), expected);
+      assert.deepEqual(murmurHash(key), expected);
+      assert.deepEqual(murmurHash(buffer.subarray(offset, offset + key.length)), expected);
     }),
     { numRuns: 500 },
   );
   for (let length = 0; length <= 40; length++) {
     const key = new Uint8Array(length).fill(0xff);
-    assert.deepEqual(tokenOf(key), referenceToken(key));
+    assert.deepEqual(murmurHash(key), referenceToken(key));
   }
 });
 
 test('tokens never change, since existing clusters would lose their keys', () => {
   const hex = (text: string): string => {
-    const { high, low } = tokenOf(new TextEncoder().encode(text));
+    const { high, low } = murmurHash(new TextEncoder().encode(text));
     return `${high.toString(16).padStart(8, '0')} ${low.toString(16).padStart(8, '0')}`;
   };
   assert.equal(hex(''), '00000000 00000000');

@@ -1,5 +1,5 @@
 /**
- * A token is the 64-bit hash of a key, stored as two unsigned 32-bit halves.
+ * A token is a key's 64-bit position on the ring (partitioner.ts), stored as two unsigned 32-bit halves.
  *
  * The hash is the first 64 bits of MurmurHash3 x86_128 (Austin Appleby, public domain). That variant uses only 32-bit multiplications, so
  * computing it needs no BigInt. Unlike FNV, it spreads sequential keys evenly. It is not a cryptographic hash. Distinct keys may have equal
@@ -59,8 +59,8 @@ function lastWord(bytes: Uint8Array, offset: number, end: number): number {
   return left === 2 ? two : two | ((bytes[offset + 2] ?? outOfRange()) << 16);
 }
 
-/** Computes the token of the key in `bytes[start, end)`; by default, all of `bytes`. */
-export function tokenOf(bytes: Uint8Array, start = 0, end = bytes.length): Token {
+/** Hashes `bytes[start, end)`; by default, all of `bytes`. For the token of a key, use the cluster's `Partitioner`. */
+export function murmurHash(bytes: Uint8Array, start = 0, end = bytes.length): Token {
   let h1 = 0;
   let h2 = 0;
   let h3 = 0;

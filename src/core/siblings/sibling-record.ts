@@ -50,7 +50,7 @@ export function plainRecordOf(record: StoredRecord, nowMs: number, checksum: Che
   const { dot, value, contentType, expiresAtMs } = shownVersion(version, nowMs);
   const isGone = contentType === siblingsType || record.isStub;
   const content = isGone ? { tombstone: true } : { value, contentType, expiresAtMs };
-  return encodeRecord({ key, dot, ...content }, checksum);
+  return encodeRecord({ key, dot, ...content }, checksum, record.token);
 }
 
 /**
@@ -107,9 +107,7 @@ export function joinRecords(
   // A stub is the same version as its original, so there is nothing to join.
   if (order === 0 && (left.isStub || right.isStub)) return later;
   const state = joinStates(siblingsOf(left), siblingsOf(right), sinceMs);
-  return holdsJust(later, state)
-    ? later
-    : recordOf(later.key, state, dotOf(state, later.version.dot), checksum);
+  return holdsJust(later, state) ? later : recordOf(later, state, dotOf(state, later.version.dot), checksum);
 }
 
 /** Whether `record` is a joined record that holds exactly `state`. */
@@ -117,7 +115,12 @@ export function holdsJust(record: StoredRecord, state: SiblingState): boolean {
   return record.actor === joinedActor && equalBytes(record.version.value, encodeSiblings(state));
 }
 
-export function recordOf(key: Uint8Array, state: SiblingState, dot: Dot, checksum: Checksum): StoredRecord {
+export function recordOf(
+  { key, token }: Pick<StoredRecord, 'key' | 'token'>,
+  state: SiblingState,
+  dot: Dot,
+  checksum: Checksum,
+): StoredRecord {
   const { siblings } = state;
   const canExpire = siblings.every(({ expiresAtMs }) => expiresAtMs !== 0);
   return encodeRecord(
@@ -130,6 +133,7 @@ export function recordOf(key: Uint8Array, state: SiblingState, dot: Dot, checksu
       expiresAtMs: canExpire ? Math.max(0, ...siblings.map(({ expiresAtMs }) => expiresAtMs)) : 0,
     },
     checksum,
+    token,
   );
 }
 

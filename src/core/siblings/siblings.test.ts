@@ -19,6 +19,7 @@ import {
 import { SiblingKeys } from './sibling-keys.ts';
 import { joinRecords, mergeHeld, shownVersion, siblingsOf } from './sibling-record.ts';
 import { joinStates, type SiblingState } from './sibling-state.ts';
+import { murmur3 } from '../ring/partitioner.ts';
 
 const key = new TextEncoder().encode('cart/1');
 const nothing: SiblingState = { siblings: [], seen: nothingSeen };
@@ -35,7 +36,7 @@ function writeOf(
   const bytes = encodeSiblings({ siblings, seen }, true);
   if (after !== undefined) writeAfter(bytes, after);
   const tombstone = value === undefined;
-  return encodeRecord({ key, dot, value: bytes, contentType: siblingsType, tombstone }, crc32);
+  return encodeRecord({ key, dot, value: bytes, contentType: siblingsType, tombstone }, crc32, murmur3);
 }
 
 function valuesOf({ siblings }: SiblingState): number[] {
@@ -54,8 +55,8 @@ const anyWrites = fc.array(
 /** A version from a time when the key kept no siblings; one of three is a delete. */
 function plainOf(value: number, dot: Dot): StoredRecord {
   return value % 3 === 0
-    ? encodeRecord({ key, dot, tombstone: true }, crc32)
-    : encodeRecord({ key, dot, value: Uint8Array.of(value) }, crc32);
+    ? encodeRecord({ key, dot, tombstone: true }, crc32, murmur3)
+    : encodeRecord({ key, dot, value: Uint8Array.of(value) }, crc32, murmur3);
 }
 
 test('joining is commutative, associative and idempotent', () => {

@@ -181,7 +181,7 @@ export function createHttpFrontend(options: {
       load,
       replyBudget,
       observer,
-      notes: new NotedReplies(memory),
+      notes: new NotedReplies(memory, node.partitioner),
       isCrowded: () => node.isCrowded,
       serve,
     },

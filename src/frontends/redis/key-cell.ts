@@ -11,6 +11,7 @@
 import type { MaybeParts } from '../../core/parts.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { hasPassed, type TimeBounds } from '../../core/time-bounds.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
 import { checkFieldExpiry } from '../values/field-expiry.ts';
 import {
@@ -83,7 +84,11 @@ export interface CellPlace {
 
 /** The key group on which an operation runs, with a function to list the group's keys. */
 export interface GroupInOperation {
-  readonly server: { readonly database: Database; readonly scanPlaces: ScanPlaces };
+  readonly server: {
+    readonly database: Database;
+    readonly scanPlaces: ScanPlaces;
+    readonly node: { readonly partitioner: Partitioner };
+  };
   /** The key of the record that stores the group. */
   readonly name: Uint8Array;
   /**

@@ -21,6 +21,8 @@
  *                    that releases without cluster ids refuse the node before they persist its incarnation
  *               u8   length of the disk generation, then the generation
  *               u8   length of the siblings setting (`siblings-setting.ts`), then the setting; both are omitted if it is empty
+ *                    and nothing follows
+ *               u8   length of the partitioner's name, then the name; both are omitted for `murmur3`
  *   welcome          empty
  *   refusal  0  u8   reason, see `refusalCodes`
  *            1       message for the operator: printable ASCII, at most 500 bytes
@@ -46,6 +48,7 @@ import { isNodeId, type NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { isClusterId } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
+import { isPartitionerName, type PartitionerName } from '../../core/ring/partitioner.ts';
 import { isGeneration, type LoggedLife, type NodeLife } from '../../core/node-life.ts';
 import type { ClusterOffer } from '../../ports/transport.ts';
 
@@ -138,6 +141,8 @@ export interface Hello extends LoggedLife {
   readonly fingerprint: number;
   /** The key prefixes that keep concurrent versions as siblings (see `siblings-setting.ts`); empty if there are none. */
   readonly siblings: string;
+  /** Absent for `murmur3`. */
+  readonly partitioner?: PartitionerName;
 }
 
 export type HandshakeMessage =
@@ -166,7 +171,9 @@ export function encodeHello(hello: Hello): Uint8Array {
   }
   const generation = new TextEncoder().encode(hello.log.generation);
   const siblings = new TextEncoder().encode(hello.siblings);
-  const texts = [id, clusterName, generation, ...(siblings.length === 0 ? [] : [siblings])];
+  const texts = [id, clusterName, generation];
+  if (hello.partitioner !== undefined) texts.push(siblings, new TextEncoder().encode(hello.partitioner));
+  else if (siblings.length > 0) texts.push(siblings);
   const bytes = texts.reduce((length, text) => length + 1 + text.length, helloFixedBytes);
   const { incarnation, life, epoch, fingerprint, log } = hello;
   const writer = new FieldWriter(new Uint8Array(bytes)).uint32(incarnation).uint32(life);
@@ -298,10 +305,24 @@ function decodeHello(body: Uint8Array): Hello {
   const [entries, since] = [reader.uint48(), reader.uint32()];
   const [id, cluster, generation] = [nextText(), nextText(), nextText()];
   const siblings = reader.restBytes > 0 ? nextText() : '';
+  const name = reader.restBytes > 0 ? nextText() : undefined;
+  if (name !== undefined && !isPartitionerName(name))
+    throw invalid('the partitioner in the handshake is unknown');
+  const partitioner = name === undefined ? {} : { partitioner: name };
   if (!isNodeId(id)) throw invalid('the node id in the handshake is invalid');
   if (!isGeneration(generation)) throw invalid('the disk generation in the handshake is invalid');
   const log = { generation, since, entries };
-  return { id, ...decodeCluster(cluster), siblings, incarnation, life, epoch, fingerprint, log };
+  return {
+    id,
+    ...decodeCluster(cluster),
+    siblings,
+    ...partitioner,
+    incarnation,
+    life,
+    epoch,
+    fingerprint,
+    log,
+  };
 }
 
 function decodeCluster(text: string): Pick<Hello, 'clusterName' | 'clusterId'> {

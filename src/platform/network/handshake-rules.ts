@@ -150,6 +150,13 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
       `${hello.id} must wait for ${own.id} to connect: the node with the smaller id opens the connection`,
     );
   }
+  if (hello.partitioner !== own.partitioner) {
+    return refusal(
+      'PLACEMENT_MISMATCH',
+      `${own.id} has the partitioner ${own.partitioner ?? 'murmur3'}, but ${hello.id} has ${hello.partitioner ?? 'murmur3'}: ` +
+        '"partitioner" must be the same in the nodes file of each node',
+    );
+  }
   const otherCluster = terms?.region?.founding ?? context.otherCluster?.(hello.id);
   if (otherCluster !== undefined) {
     if (hello.fingerprint !== otherCluster) {

@@ -216,6 +216,24 @@ describe('a node that does not belong here is refused, and both ends report why'
     );
   });
 
+  test('another partitioner, on either end', () => {
+    const slots = { partitioner: 'redis-slots' } as const;
+    for (const [dialler, acceptor, message] of [
+      [slots, {}, /n2 has the partitioner murmur3, but n1 has redis-slots/],
+      [{}, slots, /n2 has the partitioner redis-slots, but n1 has murmur3/],
+    ] as const) {
+      const ends = talk(context(hello(n1, dialler)), context(hello(n2, acceptor)));
+      assertRefused(ends, 'acceptor', 'PLACEMENT_MISMATCH', message);
+    }
+    for (const siblings of ['', '"cart/"']) {
+      const [, acceptor] = talk(
+        context(hello(n1, { ...slots, siblings })),
+        context(hello(n2, { ...slots, siblings })),
+      );
+      assert.equal(acceptor.outcome?.kind, 'open');
+    }
+  });
+
   test('another list of keys that keep siblings, even if one list is empty', () => {
     const cart = { prefix: 'cart/', redis: 'refuse' } as const;
     const profile = { prefix: 'profile/', redis: 'newest' } as const;

@@ -15,6 +15,7 @@ import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { knownRegions } from '../../core/ring/cluster-record.ts';
 import { strangerTerms } from '../../core/ring/regions.ts';
+import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { LogLevel, Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
@@ -69,6 +70,8 @@ export interface TcpTransportOptions {
    * The key prefixes that keep concurrent versions as siblings (see `siblings-setting.ts`); none by default. Must be the same on all nodes.
    */
   readonly siblings?: string;
+  /** `murmur3` by default. Must be the same on all nodes. */
+  readonly partitioner?: PartitionerName | undefined;
   /** Returns the protocol versions that this node supports at a given cluster compatibility level; `spokenAt` by default. */
   readonly speaks?: (level: number) => SpokenVersions;
   /** The other nodes. `record` is the cluster record (the cluster's agreed configuration) that lists them. */
@@ -122,10 +125,17 @@ export class TcpTransport implements Transport {
   #stopped: Promise<void> | undefined;
 
   constructor(options: TcpTransportOptions) {
-    const { self, clusterName, epoch, fingerprint, siblings = '', peers } = options;
+    const { self, clusterName, epoch, fingerprint, siblings = '', partitioner = 'murmur3', peers } = options;
     this.#options = options;
     this.#admission = options.admission ?? new LifeAdmission();
-    this.#own = { ...self, clusterName, epoch, fingerprint, siblings };
+    this.#own = {
+      ...self,
+      clusterName,
+      epoch,
+      fingerprint,
+      siblings,
+      ...(partitioner === 'murmur3' ? {} : { partitioner }),
+    };
     this.#peers = new Map(peers.map((peer) => [peer.id, peer]));
     this.#record = options.record;
   }

@@ -11,7 +11,9 @@ import { holdsGroup } from '../../core/groups/group-record.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { compareTokens, tokenAfter, tokenOf, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { compareTokens, tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
+import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { decodeLedger, isLedger } from '../../core/transactions/ledger.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
@@ -51,21 +53,24 @@ export class BackupRecords implements AsyncDisposable {
   /** The eviction cutoffs of each node. */
   readonly #cutoffs: readonly CacheCuts[];
   readonly #checksum: Checksum;
+  readonly #partitioner: Partitioner;
 
   private constructor(stores: readonly Store[], cutoffs: readonly CacheCuts[], options: BackupOptions) {
     this.#stores = stores;
     this.#pages = new PagesOfStores(stores.map(({ pages }) => pages));
     this.#cutoffs = cutoffs;
     this.#checksum = options.checksum;
+    this.#partitioner = stores[0]?.partitioner ?? murmur3;
     this.partitions = options.partitions;
   }
 
   /** Opens the store of each node. Recovery may write to `disks`, so pass copies or read-only views. */
   static async open(disks: readonly Disk[], options: BackupOptions): Promise<BackupRecords> {
     const [stores, cutoffs]: [Store[], CacheCuts[]] = [[], []];
+    const partitioner = disks[0] && (await readPartitioner(disks[0]));
     for (const disk of disks) {
       await refuseNewerFormats(disk);
-      const ports = { ...options, disk, observer: silentObserver };
+      const ports = { ...options, partitioner, disk, observer: silentObserver };
       const caches = new StoreCaches(ports);
       const problem = await caches.load();
       if (problem !== undefined) throw new StoreError('RECORD_CORRUPT', `the backup is corrupt: ${problem}`);
@@ -110,7 +115,7 @@ export class BackupRecords implements AsyncDisposable {
     if (!record.isIntent) return record;
     const { ledger, before, after } = decodeIntent(record);
     const held = await Promise.all(
-      this.#stores.map(async (store) => await store.get(ledger, tokenOf(ledger))),
+      this.#stores.map(async (store) => await store.get(ledger, store.partitioner.tokenOf(ledger))),
     );
     const steps = held.flatMap((each) => decodeLedger(each?.version.value));
     const isCommitted = steps.some((step) => step.isCommitted && compareDots(step.dot, record) === 0);
@@ -161,7 +166,9 @@ export class BackupRecords implements AsyncDisposable {
 
   /** Whether a key was written or deleted after it joined `group`. `outside` is the key's own record, from before it joined. */
   async isSupersededIn(group: Uint8Array, outside: StoredRecord): Promise<boolean> {
-    const held = await Promise.all(this.#stores.map(async (store) => await store.get(group, tokenOf(group))));
+    const held = await Promise.all(
+      this.#stores.map(async (store) => await store.get(group, store.partitioner.tokenOf(group))),
+    );
     const newest = held
       .flatMap((each) => (each?.agreed === true ? each : []))
       .toSorted(compareDots)
@@ -175,7 +182,7 @@ export class BackupRecords implements AsyncDisposable {
    * Whether `key` has an acknowledged delete that had not reached its key group when the backup was taken. `record` is the group's record.
    */
   async hasPendingDelete(record: StoredRecord, key: Uint8Array): Promise<boolean> {
-    const token = tokenOf(key);
+    const token = this.#partitioner.tokenOf(key);
     const write = (await this.#page({ first: token, last: token })).writes.get(keyText(keyBytes(key)));
     const pages = this.#pages.pagesOf(record);
     return write?.tombstone === true && pages !== undefined && (await adoptsLateWrite(record, pages, write));

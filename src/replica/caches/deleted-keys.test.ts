@@ -14,7 +14,7 @@ import {
 import { crc32 } from '../../core/crc32.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
@@ -139,10 +139,10 @@ for (const first of ['read', 'update', 'recovery'] as const) {
       const [a, b, c] = key.replicas;
       await key.update(a, set('old'));
       await key.split([c]);
-      const before = await c.store?.get(key.key, tokenOf(key.key));
+      const before = await c.store?.get(key.key, murmurHash(key.key));
       const dot = { wallMs: apiOf(a).wallNow(), counter: 0, actor: 'n1.gone' };
       const intent = { ledger: ledgerKey('n1', 0), before, after: undefined };
-      await c.store?.merge(encodeIntent({ key: key.key, dot }, intent, crc32));
+      await c.store?.merge(encodeIntent({ key: key.key, token: murmurHash(key.key), dot }, intent, crc32));
       await stage.world.sleep(second);
       await key.update(a, () => ({ kind: 'delete' }));
       await evict([a, b]);

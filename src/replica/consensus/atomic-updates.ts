@@ -92,6 +92,7 @@ export class AtomicUpdates implements Agreement {
     this.#phases = this.#phasesIn(nodeContext);
     this.#ground = {
       clock: nodeContext.clock,
+      partitioner: nodeContext.partitioner,
       ownersOf: (key) => this.#ownersAndState(key),
       silentOwners: (key, forMs) => this.#silentOwners(key, forMs),
       onQueueTimeout: () => nodeContext.observer.count('key-queue.timeouts'),
@@ -240,7 +241,10 @@ export class AtomicUpdates implements Agreement {
   async #adoptOnce(record: StoredRecord, late: LateVersion): Promise<'settled' | 'changed' | 'failed'> {
     const { clock, pages, observer, config } = this.#nodeContext;
     const key = copyOf(keyOf(record));
-    const read = await readOnce(this.#coordinator, { key, ...agreedRead(config).options });
+    const read = await readOnce(this.#nodeContext.partitioner, this.#coordinator, {
+      key,
+      ...agreedRead(config).options,
+    });
     if (read.kind === 'unavailable') return 'failed';
     const base = read.record;
     const fate = decideFailoverFate(record, base, late);
@@ -299,7 +303,9 @@ export class AtomicUpdates implements Agreement {
     const send = (): void => this.#coordinator.readWithin(this.#reads.splice(0));
     if (this.#reads.length === 0) void Promise.resolve().then(() => this.#coordinator.flushAfter(send));
     return new Promise((resolve) =>
-      this.#reads.push(readFor({ key, ...agreedRead(config).options }, resolve)),
+      this.#reads.push(
+        readFor(this.#nodeContext.partitioner, { key, ...agreedRead(config).options }, resolve),
+      ),
     );
   }
 

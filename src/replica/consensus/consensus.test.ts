@@ -5,7 +5,8 @@ import type { Dot } from '../../core/record/dot.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { runOf } from '../../../test/support/core/entry-run-contract.ts';
 import { encodeRecord } from '../../core/record/record.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import { preferenceOf } from '../node-context.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../requests/change-request.ts';
@@ -177,8 +178,12 @@ test('a version that may never be chosen is not returned by one read and missing
       dot: { wallMs, counter: 0, actor: 'n1.x' },
       history,
     };
-    await stage.machine(3).store?.mergeRun(runOf([encodeRecord(passedOver, crc32)]));
-    const prepare = encodeRecord({ key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } }, crc32);
+    await stage.machine(3).store?.mergeRun(runOf([encodeRecord(passedOver, crc32, murmur3)]));
+    const prepare = encodeRecord(
+      { key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } },
+      crc32,
+      murmur3,
+    );
     for (const number of [1, 2]) await stage.machine(number).store?.prepare([prepare]);
     const shown = await valueAt(stage.node(3));
     for (const number of [1, 2, 3, 1, 2]) assert.equal(await valueAt(stage.node(number)), shown);
@@ -204,7 +209,11 @@ test('a promise whose proposer has crashed is cleared', () =>
     // By then the third replica has the version too, which clears its promise.
     await stage.world.sleep(second);
     const wallMs = stage.node(1).wallNow();
-    const prepare = encodeRecord({ key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } }, crc32);
+    const prepare = encodeRecord(
+      { key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } },
+      crc32,
+      murmur3,
+    );
     await stage.machine(2).store?.prepare([prepare]);
     assert.equal(await promisesLeft(stage), 1);
     await stage.world.sleep(20 * second);
@@ -255,7 +264,7 @@ test('updates continue during a membership change, and use the fast path again a
 test('a replica that falls silent while it grants leases delays the other nodes once, and briefly', () =>
   playOnStage({}, async (stage) => {
     const { world, cluster } = stage;
-    const [keeper] = preferenceOf(cluster.placement, tokenOf(key)).owners;
+    const [keeper] = preferenceOf(cluster.placement, murmurHash(key)).owners;
     const others = [1, 2, 3].filter((number) => stage.machine(number).id !== keeper);
     const slow: number[] = [];
     let isOver = false;

@@ -14,7 +14,7 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { ancestorsMax } from '../../core/record/history.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
 
 const hits = bytes('hits');
@@ -35,7 +35,7 @@ async function increment(
       await world.sleep(1 + world.random.below(200));
       const reply = await client.ask('INCR hits');
       if (typeof reply !== 'number') result.errors.push(reply);
-      const stored = await stage.machine(1).store?.get(hits, tokenOf(hits));
+      const stored = await stage.machine(1).store?.get(hits, murmurHash(hits));
       result.ancestors = Math.max(result.ancestors, stored?.history?.ancestors.length ?? 0);
     }
   });

@@ -58,7 +58,10 @@ export interface Decided {
 }
 
 export interface Deciding {
-  readonly nodeContext: Pick<NodeContext, 'clock' | 'checksum' | 'placement' | 'config' | 'nodeClock'>;
+  readonly nodeContext: Pick<
+    NodeContext,
+    'clock' | 'checksum' | 'partitioner' | 'placement' | 'config' | 'nodeClock'
+  >;
   /** All records that the updates use. */
   readonly parts: readonly Part[];
   /** The ballot of the round, which is also the dot of the last update. Earlier updates get the dots just below it. */

@@ -14,7 +14,7 @@ import {
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -34,7 +34,7 @@ function increment(node: NodeApi): Promise<ChangeOutcome<number>> {
 
 /** The value on the disk of each node. */
 async function heldBy({ nodes }: Stage): Promise<readonly (string | undefined)[]> {
-  const records = await Promise.all(nodes.map(({ store }) => store?.get(key, tokenOf(key))));
+  const records = await Promise.all(nodes.map(({ store }) => store?.get(key, murmurHash(key))));
   return records.map((record) => record && new TextDecoder().decode(record.version.value));
 }
 
@@ -162,7 +162,7 @@ test('a plain write that a crashed proposer has missed keeps its version', () =>
     cluster.start(machine(1));
     await world.sleep(60 * second);
     for (const { store } of stage.nodes) {
-      const record = await store?.get(plain, tokenOf(plain));
+      const record = await store?.get(plain, murmurHash(plain));
       assert.deepEqual(
         [record?.version.dot, record?.agreed],
         [written.kind === 'stored' && written.dot, false],

@@ -30,15 +30,17 @@ import type { Checksum } from '../../core/crc32.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { VersionFields } from '../../core/record/record-fields.ts';
 import type { Token } from '../../core/ring/token.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { heldOf, type Change, type HeldValue } from '../requests/change-request.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { Promised } from './paxos-phases.ts';
 
 type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
 
-/** The settings needed to encode a record: the checksum function and the cluster's compatibility level. */
+/** The settings needed to encode a record: the checksum function, the partitioner and the cluster's compatibility level. */
 export interface RecordFormat {
   readonly checksum: Checksum;
+  readonly partitioner: Partitioner;
   readonly placement: { readonly level: number };
 }
 
@@ -196,7 +198,7 @@ export class KeyState {
   record(
     key: TokenKey,
     dot: Dot,
-    { checksum, placement }: RecordFormat,
+    { checksum, partitioner, placement }: RecordFormat,
     transaction?: HlcTime,
   ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
     const { content, pages } = this.write(key.token, dot);
@@ -210,10 +212,10 @@ export class KeyState {
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     return {
-      record: encodeRecord(fields, checksum),
+      record: encodeRecord(fields, checksum, key.token),
       pages: pages.map(({ tree, name, bytes }) => ({
         tree,
-        record: encodeRecord({ key: name, dot, value: bytes }, checksum),
+        record: encodeRecord({ key: name, dot, value: bytes }, checksum, partitioner),
       })),
     };
   }

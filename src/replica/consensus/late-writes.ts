@@ -30,7 +30,7 @@ export function withLateWrite(promised: Promised, late: StoredRecord, checksum: 
   );
   const content = late.isStub ? { tombstone: true } : { value, contentType, expiresAtMs, tombstone };
   const fields = { key: late.key, ...content, ...adopted };
-  return { ...promised, newest: encodeRecord(fields, checksum) };
+  return { ...promised, newest: encodeRecord(fields, checksum, late.token) };
 }
 
 /**
@@ -38,11 +38,15 @@ export function withLateWrite(promised: Promised, late: StoredRecord, checksum: 
  * absent key (C3). The reason is that the key's real tombstone may have been evicted, and older late writes must still lose to that delete.
  */
 export function tombstoneAtCutoff(
-  { source: key }: NamedKey,
+  { source: key, token }: NamedKey,
   { cutoffMs = 0 }: Promised,
   { actor }: Dot,
   checksum: Checksum,
 ): StoredRecord | undefined {
   if (cutoffMs === 0) return undefined;
-  return encodeRecord({ key, dot: { wallMs: cutoffMs, counter: 0, actor }, tombstone: true }, checksum);
+  return encodeRecord(
+    { key, dot: { wallMs: cutoffMs, counter: 0, actor }, tombstone: true },
+    checksum,
+    token,
+  );
 }

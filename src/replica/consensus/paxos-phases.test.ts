@@ -7,6 +7,8 @@ import { crc32 } from '../../core/crc32.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { WritesUnderWay } from '../floor/floor-promise.ts';
 import type { RemoteCalls } from '../peers/remote-calls.ts';
@@ -18,7 +20,7 @@ const atOnce = (work: () => void): void => work();
 
 const owners = ['n1', 'n2', 'n3'] as NodeId[];
 const dot = { wallMs: 5, counter: 0, actor: 'n9.a' };
-const record = encodeRecord({ key: new TextEncoder().encode('a'), dot }, crc32);
+const record = encodeRecord({ key: new TextEncoder().encode('a'), dot }, crc32, murmur3);
 
 /** Each replica's reply to an accept, as seen from a node that is no replica. */
 type Answer = 'holds' | 'refuses' | 'is down' | 'is silent';
@@ -107,8 +109,12 @@ test('the prepare quorum intersects every plain write, and the accept quorum eve
 
 test('a proposer resolves an intent first, even below a later plain version', async () => {
   const { key } = record;
-  const intent = encodeIntent({ key, dot }, { ledger: key, before: undefined, after: record }, crc32);
-  const late = encodeRecord({ key, dot: { ...dot, wallMs: 7 } }, crc32);
+  const intent = encodeIntent(
+    { key, token: murmurHash(key), dot },
+    { ledger: key, before: undefined, after: record },
+    crc32,
+  );
+  const late = encodeRecord({ key, dot: { ...dot, wallMs: 7 } }, crc32, murmur3);
   const claimed = async (...held: readonly StoredRecord[]): Promise<unknown> => {
     const ask: RemoteCalls['ask'] = (peers, _, __, onResult) => {
       for (const [index, peer] of peers.entries()) {
@@ -130,7 +136,7 @@ test('a proposer resolves an intent first, even below a later plain version', as
       ended.push(each);
       return Promise.resolve('after');
     });
-    const prepare = encodeRecord({ key, dot: { ...dot, wallMs: 9 } }, crc32);
+    const prepare = encodeRecord({ key, dot: { ...dot, wallMs: 9 } }, crc32, murmur3);
     const preparing = rounds.prepare(prepare, jointOwners(owners));
     clock.advance(1);
     const promised = await preparing;

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { limits } from '../../core/limits.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { PendingUpdate, type Outcome } from './pending-update.ts';
 
@@ -19,7 +20,13 @@ for (const [behind, waitMs] of [
     const request = { key: Uint8Array.of(1), decide: () => ({ changes: [], answer: undefined }) };
     const change = new PendingUpdate(
       { request, purpose: 'request', timeoutMs, onOutcome: (outcome) => outcomes.push(outcome) },
-      { clock, ownersOf: () => 'n1', silentOwners: () => [], onQueueTimeout: () => timeouts++ },
+      {
+        clock,
+        partitioner: murmur3,
+        ownersOf: () => 'n1',
+        silentOwners: () => [],
+        onQueueTimeout: () => timeouts++,
+      },
     );
     for (; !change.isSettled && waitedMs < 100_000; waitedMs += 500) {
       change.renew(clock.monotonicNow(), behind);

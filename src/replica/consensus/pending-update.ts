@@ -10,7 +10,7 @@ import { limits } from '../../core/limits.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { LoadedPages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -65,6 +65,7 @@ export interface Attempt {
 
 export interface PendingGround {
   readonly clock: Clock;
+  readonly partitioner: Partitioner;
   /** Lists the replicas of a key for an error message, such as `n1, n2, n3; down: n2`. */
   readonly ownersOf: (key: TokenKey) => string;
   /**
@@ -121,7 +122,7 @@ export class PendingUpdate {
     this.purpose = purpose;
     this.#wanted = wanted;
     this.#ground = ground;
-    this.records = [namedKey(request.key)];
+    this.records = [namedKey(request.key, ground.partitioner)];
     if (request.keys !== undefined && request.keys.length > 0) this.want(request.keys);
     this.isSolitary = purpose === 'settling' || request.isLatest === true;
     this.needsPrepare = this.isSolitary || this.retryOf.length > 0;
@@ -145,7 +146,7 @@ export class PendingUpdate {
 
   /** Adds records to the update. */
   want(keys: readonly Uint8Array[]): void {
-    this.records = inOrder([...this.records, ...keys.map(namedKey)]);
+    this.records = inOrder([...this.records, ...keys.map((key) => namedKey(key, this.#ground.partitioner))]);
     this.#byName = new Map(this.records.map((record) => [record.name, record]));
     this.wanted = [];
   }
@@ -250,7 +251,7 @@ export class PendingUpdate {
 }
 
 /** Copies the key, since the caller may reuse its buffer before the update runs. */
-function namedKey(key: Uint8Array): NamedKey {
+function namedKey(key: Uint8Array, { tokenOf }: Partitioner): NamedKey {
   const source = copyOf(key);
   return { source, keyStart: 0, keyLength: key.length, token: tokenOf(key), name: keyText(keyBytes(source)) };
 }

@@ -8,6 +8,7 @@ import { keyOf, playOnStage } from '../../../test/support/replica/stage-harness-
 import { crc32 } from '../../core/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { Store } from '../../storage/store.ts';
 
@@ -25,7 +26,7 @@ test('the cluster record changes immediately, even while a replica fails to clea
     const key = keyOf(1);
     const owner = [1, 2, 3].find((number) => node(1).placementOf(key).owners[0] === id(number)) ?? 0;
     const dot = { wallMs: node(1).wallNow(), counter: 0, actor: 'n9.gone' };
-    const prepare = encodeRecord({ key, dot }, crc32);
+    const prepare = encodeRecord({ key, dot }, crc32, murmur3);
     for (const { store } of nodes) await store?.prepare([prepare]);
     isRefusing = true;
     await until(stage, () => node(owner).counters()['agreement.claims-abandoned'] === 1);

@@ -11,6 +11,7 @@ import { historyAfter } from '../../core/record/history.ts';
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimRandom } from '../../sim/kernel/sim-random.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
@@ -161,17 +162,31 @@ class ScriptedOwners {
   addByOthers(): void {
     const value = new TextEncoder().encode(String(Number(this.value) + 1));
     const dot = { wallMs: this.clock.wallNow() + this.versions.length, counter: 0, actor: 'n2.b' };
-    this.versions.push(encodeRecord({ key, value, dot, history: historyAfter(this.newest) }, crc32));
+    this.versions.push(encodeRecord({ key, value, dot, history: historyAfter(this.newest) }, crc32, murmur3));
   }
 
   add(change: WaitingChange): void {
     const wanted = { ...change, request: ofOneKey({ ...change, key }), purpose: 'request' } as const;
-    this.#queues.add(new PendingUpdate(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
+    this.#queues.add(
+      new PendingUpdate(wanted, {
+        clock: this.clock,
+        partitioner: murmur3,
+        ownersOf,
+        silentOwners: () => [],
+      }),
+    );
   }
 
   addTogether(decide: WantedUpdate['request']['decide']): void {
     const wanted = { request: { key, decide }, purpose: 'request', timeoutMs, onOutcome: () => {} } as const;
-    this.#queues.add(new PendingUpdate(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
+    this.#queues.add(
+      new PendingUpdate(wanted, {
+        clock: this.clock,
+        partitioner: murmur3,
+        ownersOf,
+        silentOwners: () => [],
+      }),
+    );
   }
 
   /** Adds one to the number, and lets time pass until the queue is empty. */

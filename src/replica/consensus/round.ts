@@ -273,7 +273,7 @@ export class Round {
     observer.count('agreement.rounds');
     const span = this.#span;
     const prepares = records.map(async (key): Promise<readonly Part[]> => {
-      const prepare = encodeRecord({ key: key.source, dot }, checksum);
+      const prepare = encodeRecord({ key: key.source, dot }, checksum, key.token);
       const promised = await this.#phases.prepare(prepare, holdersOf(key.token), span);
       if (promised === undefined) {
         this.#onRefused(key);
@@ -467,7 +467,7 @@ export class Round {
   #promiseOnDisk(keys: readonly NamedKey[], { dot }: Ballot): Promise<boolean> {
     const { replica, checksum } = this.#nodeContext;
     const preparing = replica.promises.prepare(
-      keys.map(({ source: key }) => encodeRecord({ key, dot }, checksum)),
+      keys.map(({ source: key, token }) => encodeRecord({ key, dot }, checksum, token)),
     );
     return this.#isSoonOnDisk(preparing.then((results) => !results.some((result) => 'code' in result)));
   }
@@ -554,7 +554,12 @@ export class Round {
         const before = ledger && (promised.newest ?? tombstoneAtCutoff(key, promised, ballot.dot, checksum));
         const after = isChanged ? record : before;
         const intent =
-          ledger && encodeIntent({ key: key.source, dot: ballot.dot }, { ledger, before, after }, checksum);
+          ledger &&
+          encodeIntent(
+            { key: key.source, token: key.token, dot: ballot.dot },
+            { ledger, before, after },
+            checksum,
+          );
         const onResult = (result: AcceptResult): void => {
           if (result !== 'chosen') {
             worst = result;

@@ -9,7 +9,7 @@ import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { groupType } from '../../core/groups/group-record.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { ofOneKey, type Change } from '../requests/change-request.ts';
 import type { KeyEntry, ScanPlace } from '../requests/request-outcomes.ts';
@@ -19,6 +19,7 @@ import type { RecordRequests } from './outside-keys.ts';
 export interface GroupCleanupOptions {
   readonly records: Pick<RecordRequests, 'scan' | 'changeRecords'>;
   readonly keys: GroupKeys;
+  readonly partitioner: Partitioner;
   readonly isFirst: () => boolean;
   /** Whether all updates that started under the previous group settings have finished. */
   readonly hasSettled: () => boolean;
@@ -46,13 +47,13 @@ export class GroupCleanup {
 
 /** Cleans up all groups. Resolves to false if the cleanup is incomplete and must be retried. */
 async function cleanUpAll(options: GroupCleanupOptions): Promise<boolean> {
-  const { records, keys } = options;
+  const { records, keys, partitioner } = options;
   // A group that was updated during the migration has no expiry. So only groups without an expiry need cleanup.
   const isKept = ({ key, digest }: KeyEntry): boolean => {
     const group = digest.tombstone || digest.expiresAtMs !== 0 ? undefined : keys.groupOf(keyBytes(key));
     return group !== undefined && equalBytes(group, key);
   };
-  const tokens = keys.namedRecords.map((record) => tokenOf(record));
+  const tokens = keys.namedRecords.map((record) => partitioner.tokenOf(record));
   const filter = { prefixes: [], hasTags: keys.hasTags, tokens };
   let isDone = true;
   for (let from: ScanPlace | undefined = { high: 0, low: 0 }; from !== undefined;) {

@@ -11,7 +11,8 @@ import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { KeyFilter } from '../../core/key-branch.ts';
 import { limits } from '../../core/limits.ts';
 import { beginsWith, keyBytes } from '../../core/record/key-bytes.ts';
-import { compareTokens, tokenOf, type Token } from '../../core/ring/token.ts';
+import { compareTokens, type Token } from '../../core/ring/token.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { KeyValueApi } from '../node-api.ts';
 import type {
   KeyEntry,
@@ -39,6 +40,7 @@ export type GroupRead =
 export interface GroupScanOptions {
   readonly records: Pick<KeyValueApi, 'scan'>;
   readonly keys: GroupKeys;
+  readonly partitioner: Partitioner;
   readonly read: (group: Uint8Array, options: RequestOptions) => Promise<GroupRead>;
 }
 
@@ -58,12 +60,12 @@ export class GroupScan {
   async page(request: ScanRequest): Promise<ScanOutcome> {
     const { from, limit, cutsGroups = false, countsGroupsAbove = Infinity, startInGroup } = request;
     const { expiringFromMs } = request;
-    const { records, keys } = this.#options;
+    const { records, keys, partitioner } = this.#options;
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
     const filterNow = (): KeyFilter | undefined =>
       expiringFromMs === undefined
-        ? prefix && keys.filterFor(prefix)
-        : keys.filterForExpiring(expiringFromMs);
+        ? prefix && keys.filterFor(prefix, partitioner)
+        : keys.filterForExpiring(expiringFromMs, partitioner);
     const filter = filterNow();
     const page = await records.scan({ ...request, filter });
     // Groups may have been enabled during the scan above. If that changed the filter, scan again.
@@ -73,7 +75,7 @@ export class GroupScan {
     for (let at = 0; at < page.entries.length; at += replicaLimits.groupsReadAtOnce) {
       const some = page.entries.slice(at, at + replicaLimits.groupsReadAtOnce);
       for (const { entry, group } of await this.#readEach(some, request)) {
-        const place = tokenOf(entry.key);
+        const place = partitioner.tokenOf(entry.key);
         if (cutsGroups && entries.length >= limit) return { kind: 'page', entries, next: place };
         if (group === undefined) {
           entries.push(entry);
@@ -159,6 +161,6 @@ function entryOf({ key, expiresAtMs }: ListedKey, { digest }: KeyEntry, place: T
 }
 
 /** The position of a key in a scan: the token of its group if it has one, otherwise its own token. */
-export function placeOfEntry({ key, place }: KeyEntry): ScanPlace {
-  return place ?? tokenOf(key);
+export function placeOfEntry({ key, place }: KeyEntry, partitioner: Partitioner): ScanPlace {
+  return place ?? partitioner.tokenOf(key);
 }

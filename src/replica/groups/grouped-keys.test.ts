@@ -12,7 +12,8 @@ import {
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { WriteOutcome } from '../requests/request-outcomes.ts';
 import { withPages } from '../pages/tree-pages.ts';
@@ -60,7 +61,7 @@ async function keysAt(node: NodeApi, limit: number): Promise<string[]> {
   const keys: string[] = [];
   let pages = 0;
   for (
-    let from: Parameters<NodeApi['scan']>[0]['from'] | undefined = tokenOf(bytes(''));
+    let from: Parameters<NodeApi['scan']>[0]['from'] | undefined = murmurHash(bytes(''));
     from !== undefined;
   ) {
     const page: Awaited<ReturnType<NodeApi['scan']>> = await node.scan({
@@ -163,9 +164,13 @@ test(
     const outcomes: WriteOutcome[] = await new Promise((resolve) => {
       const got: WriteOutcome[] = [];
       const writes = Array.from({ length: 40 }, (_, number) =>
-        writeFor({ key: bytes(`bull:${number % 4}`), value: bytes(String(number)), client }, (outcome) => {
-          if (got.push(outcome) === 40) resolve(got);
-        }),
+        writeFor(
+          murmur3,
+          { key: bytes(`bull:${number % 4}`), value: bytes(String(number)), client },
+          (outcome) => {
+            if (got.push(outcome) === 40) resolve(got);
+          },
+        ),
       );
       for (let at = 0; at < 40; at += 10) node(1).requests.put(writes.slice(at, at + 10));
     });
@@ -192,7 +197,7 @@ test(
       // Adjacent keys are written far apart in time, so later writes change most pages.
       const writes = Array.from({ length: count }, (_, number) => {
         const key = bytes(`bull:${10_000 + ((number * 7) % count)}`);
-        return writeFor({ key, value: bytes('x'.repeat(100)), client }, (outcome) => {
+        return writeFor(murmur3, { key, value: bytes('x'.repeat(100)), client }, (outcome) => {
           if (got.push(outcome) === count) resolve(got);
         });
       });
@@ -261,7 +266,7 @@ test('keys from before their group was configured stay available, and are migrat
     const read = await node(1).get({ key: bytes('{shop}long') });
     assert.ok(read.kind === 'found');
     assert.equal(node(1).pagesOf(read)?.trees[0]?.length, 2_000);
-    const outside = await machine(1).store?.get(bytes('{shop}a'), tokenOf(bytes('{shop}a')));
+    const outside = await machine(1).store?.get(bytes('{shop}a'), murmurHash(bytes('{shop}a')));
     assert.notEqual(outside?.version.tombstone, false, 'nothing is left outside');
   }));
 
@@ -409,7 +414,7 @@ test(
       [await textAt(node(2), '{a}1'), await textAt(node(2), '{b}1'), await textAt(node(2), '{b}stays')],
       ['missing', 'missing', 'x'],
     );
-    const record = await machine(1).store?.get(bytes('{a}'), tokenOf(bytes('{a}')));
+    const record = await machine(1).store?.get(bytes('{a}'), murmurHash(bytes('{a}')));
     assert.equal(record?.version.expiresAtMs, expiresAtMs);
   }),
 );
@@ -426,7 +431,7 @@ test('at level 4, a group expires with its last key, and no older value reappear
     assert.equal(await textAt(node(3), '{a}1'), 'new');
     await world.sleep(second);
     assert.equal(await textAt(node(3), '{a}1'), 'missing');
-    const record = await machine(1).store?.get(bytes('{a}'), tokenOf(bytes('{a}')));
+    const record = await machine(1).store?.get(bytes('{a}'), murmurHash(bytes('{a}')));
     assert.equal(record?.version.expiresAtMs, expiresAtMs);
   }));
 

@@ -14,6 +14,7 @@ import {
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { ChangeOutcome } from '../requests/change-request.ts';
 import { deleteFor, readFor } from '../requests/client-request.ts';
@@ -212,6 +213,7 @@ test('keys of groups are unavailable until a new cluster is founded', async () =
   const keys = new GroupKeys({ has: () => false });
   keys.follow(['{}'], [], true);
   const groups = new GroupedKeys({
+    partitioner: murmur3,
     keys,
     records: { supportsTransactions: () => true } as RecordRequests,
     config: () => ({}) as NodeConfig,
@@ -220,8 +222,8 @@ test('keys of groups are unavailable until a new cluster is founded', async () =
   const outcomes = [
     await groups.changeTogether({ key, decide: () => ({ changes: [], answer: undefined }) }),
     await groups.readTogether({ key }),
-    await new Promise<WriteOutcome>((resolve) => groups.requests.put([deleteFor({ key }, resolve)])),
-    await new Promise<ReadOutcome>((resolve) => groups.requests.get([readFor({ key }, resolve)])),
+    await new Promise<WriteOutcome>((resolve) => groups.requests.put([deleteFor(murmur3, { key }, resolve)])),
+    await new Promise<ReadOutcome>((resolve) => groups.requests.get([readFor(murmur3, { key }, resolve)])),
   ];
   for (const outcome of outcomes) assert.equal('code' in outcome && outcome.code, 'NOT_READY');
 });

@@ -18,7 +18,8 @@ import { compareDots } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import { encodeRecord, readsAsDeleted } from '../../core/record/record.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { changeTo, type Change } from '../requests/change-request.ts';
 
@@ -216,7 +217,7 @@ describe('a hinted write of a key that has joined a group since', () => {
       const isReplayed = (): boolean => key.others.some((node) => hintsAt(node) === 0);
       assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
       const copies = await Promise.all(
-        key.replicas.map(async ({ store }) => await store?.get(key.key, tokenOf(key.key))),
+        key.replicas.map(async ({ store }) => await store?.get(key.key, murmurHash(key.key))),
       );
       assert.ok(copies.filter((copy) => copy?.tombstone === true).length >= 2);
     }));
@@ -313,7 +314,7 @@ describe('a hinted write of the key with the name of a new group', () => {
         const neighbour = neighbourOf(key);
         await key.write(a, 'other', { key: bytes(neighbour) });
         const dot = { wallMs: apiOf(a).wallNow(), counter: 0, actor: 'n9.x' };
-        await c.store?.merge(encodeRecord({ key: key.key, dot, value: bytes('new') }, crc32));
+        await c.store?.merge(encodeRecord({ key: key.key, dot, value: bytes('new') }, crc32, murmur3));
         kill(b);
         b.replaceDisk();
         // The replica with the group never sees the write.
@@ -343,7 +344,7 @@ describe('a hinted write of the key with the name of a new group', () => {
         await key.split([c]);
         await key.write(a, 'other', { key: bytes('session2') });
         const dot = { wallMs: apiOf(a).wallNow(), counter: 0, actor: 'n9.x' };
-        await c.store?.merge(encodeRecord({ key: key.key, dot, value: bytes('new') }, crc32));
+        await c.store?.merge(encodeRecord({ key: key.key, dot, value: bytes('new') }, crc32, murmur3));
         await key.split([a, c]);
         await key.write(c, 'third', { key: bytes('session3') });
         assert.equal(await textAt(a, 'session2'), 'other');
@@ -360,7 +361,7 @@ test('once the migration is complete, a group without live keys is deleted', () 
     await key.write(a, undefined);
     await key.write(a, 'other', { key: bytes(neighbour), expiresAtMs: apiOf(a).wallNow() + 60_000 });
     const isGone = async (): Promise<boolean> => {
-      const record = await a.store?.get(key.key, tokenOf(key.key));
+      const record = await a.store?.get(key.key, murmurHash(key.key));
       return record === undefined || readsAsDeleted(record, apiOf(a).wallNow());
     };
     assert.equal(await key.settled(), 'missing');

@@ -28,7 +28,7 @@ import type { RecordRequests } from './outside-keys.ts';
 export interface NodeGroupsOptions {
   readonly records: RecordRequests;
   readonly keys: GroupKeys;
-  readonly store: Pick<Store, 'listDamaged' | 'branches'>;
+  readonly store: Pick<Store, 'partitioner' | 'listDamaged' | 'branches'>;
   /** The settings from the nodes file. `config` returns the settings that are currently in effect. */
   readonly file: NodeConfig;
   readonly config: () => NodeConfig;
@@ -53,11 +53,18 @@ export class NodeGroups extends GroupedKeys {
       nowMs: () => clock.monotonicNow(),
       onTimeout: () => observer.count('key-queue.timeouts'),
     };
-    super({ records, keys, config, queueClock, pause: () => nextTurn(clock) });
+    const { partitioner } = store;
+    super({ records, keys, partitioner, config, queueClock, pause: () => nextTurn(clock) });
     this.#options = options;
     this.#keys = keys;
     const isFirst = (): boolean => config().members.find(({ id }) => options.isUp(id))?.id === file.id;
-    const cleanup = new GroupCleanup({ records, keys, isFirst, hasSettled: () => this.#hasWaited() });
+    const cleanup = new GroupCleanup({
+      records,
+      keys,
+      partitioner,
+      isFirst,
+      hasSettled: () => this.#hasWaited(),
+    });
     const intake = new GroupIntake({
       records,
       keys,

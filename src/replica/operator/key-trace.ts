@@ -13,7 +13,7 @@ import { compareVersions } from '../../core/record/merge.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
 import { joinedActor, siblingsOf } from '../../core/siblings/sibling-record.ts';
-import { partitionOf, tokenOf, type Token } from '../../core/ring/token.ts';
+import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { KeyTraceReply, TracedCopy } from '../../protocol/key-trace-messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -59,7 +59,7 @@ export class KeyTracer {
 
   /** Traces the key on this node. An unreadable record is reported in the `failure` field instead of being thrown. */
   async answer(key: Uint8Array): Promise<KeyTraceReply> {
-    const token = tokenOf(key);
+    const token = this.#nodeContext.partitioner.tokenOf(key);
     const partition = partitionOf(token, this.#nodeContext.placement.partitions);
     const hints: { target: NodeId; copy: TracedCopy }[] = [];
     for (const { target } of this.#store.hints()) {
@@ -80,7 +80,7 @@ export class KeyTracer {
   /** Traces the key on every member. Never rejects. */
   async trace(key: Uint8Array): Promise<KeyTrace> {
     const { placement, clock } = this.#nodeContext;
-    const token = tokenOf(key);
+    const token = this.#nodeContext.partitioner.tokenOf(key);
     const partition = partitionOf(token, placement.partitions);
     const owners = placement.owners(partition);
     const wallMs = clock.wallNow();

@@ -7,7 +7,6 @@ import { isMember, type NodeConfig, type NodeId } from '../../core/config.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
-import { tokenOf } from '../../core/ring/token.ts';
 import type { ScanCursor, Store } from '../../storage/store.ts';
 import type { InspectionRecord, LocalInspection } from '../node-api.ts';
 import type { KeyEntry } from '../requests/request-outcomes.ts';
@@ -30,7 +29,7 @@ export class NodeInspection implements LocalInspection {
   }
 
   async get(key: Uint8Array): Promise<StoredRecord | undefined> {
-    return await this.#store.get(key, tokenOf(key));
+    return await this.#store.get(key, this.#store.partitioner.tokenOf(key));
   }
 
   async put(fields: InspectionRecord, hintFor?: string): Promise<{ readonly changed: boolean }> {
@@ -48,6 +47,7 @@ export class NodeInspection implements LocalInspection {
         expiresAtMs: fields.expiresAtMs ?? 0,
       },
       this.#checksum,
+      this.#store.partitioner,
     );
     replica.check(record, target);
     if (target !== undefined) {

@@ -4,7 +4,7 @@ import { durationText } from '../../core/duration-text.ts';
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { isGoing, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { presentOwners, type PlacementTable } from '../../core/ring/placement.ts';
-import { partitionOf, textOfToken, tokenOf } from '../../core/ring/token.ts';
+import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
 import type { Store, StoreStatus } from '../../storage/store.ts';
 import type { Health, HintStatus, KeyPlacement, PeerStatus, RingStatus } from '../node-api.ts';
@@ -30,8 +30,7 @@ export function ringStatusOf({ config, placement }: Terms): RingStatus {
   return { epoch, partitions, quorum: config.quorum, partitionsPerNode, firstOwners };
 }
 
-export function keyPlacementOf(key: Uint8Array, placement: PlacementTable): KeyPlacement {
-  const token = tokenOf(key);
+export function keyPlacementOf(token: Token, placement: PlacementTable): KeyPlacement {
   const partition = partitionOf(token, placement.partitions);
   return {
     token: textOfToken(token),

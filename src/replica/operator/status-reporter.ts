@@ -92,7 +92,8 @@ export class StatusReporter implements StatusApi {
   placementOf(key: Uint8Array): KeyPlacement {
     // A key in a key group is stored in the group's record, so the key has the replicas of that record.
     const group = this.#parts.pipeline().groups.groupOf(keyBytes(key));
-    return keyPlacementOf(group ?? key, this.#tenure().placement);
+    const { placement, partitioner } = this.#tenure().nodeContext;
+    return keyPlacementOf(partitioner.tokenOf(group ?? key), placement);
   }
 
   hints(): HintStatus {

@@ -7,6 +7,7 @@ import { encodePage, type Branch } from '../../core/pages/page.ts';
 import { NewPages, versionName, type PageName } from '../../core/pages/page-name.ts';
 import { treeName } from '../../core/pages/tree-name.ts';
 import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { zlibChecksum } from '../../platform/zlib-checksum.ts';
 import { PageCache } from './page-cache.ts';
 
@@ -20,7 +21,7 @@ const branches = Array.from({ length: 40 }, (_, index): Branch => {
 /** Reads an inner page through the cache; returns its length. */
 function read(cache: PageCache, name: PageName): number {
   const value = encodePage({ kind: 'inner', branches });
-  cache.keep(tree, encodeRecord({ key: name, dot, value }, zlibChecksum));
+  cache.keep(tree, encodeRecord({ key: name, dot, value }, zlibChecksum, murmur3));
   return value.length;
 }
 

@@ -14,6 +14,7 @@ import { encodeTreeValue } from '../../core/pages/tree-value.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { CancelTimer } from '../../ports/clock.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -37,10 +38,10 @@ async function write(store: LogStore, wallMs: number, limits = pageLimits): Prom
   const added = new NewPages(dot);
   const value = encodeTreeValue(began, [PageTree.of(entries, noPages, limits).write(added)]);
   const history = { ancestors: [], isWhole: true, repeats: false };
-  const root = encodeRecord({ key, dot, value, history, isTree: true }, crc32);
+  const root = encodeRecord({ key, dot, value, history, isTree: true }, crc32, murmur3);
   const pages = added.pages.map(({ name, bytes }) => ({
     tree: treeName(root.token, began),
-    record: encodeRecord({ key: name, dot, value: bytes }, crc32),
+    record: encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
   }));
   await store.mergeRun(runOf([root], crc32, pages), 'write');
   return root;
@@ -50,7 +51,7 @@ async function write(store: LogStore, wallMs: number, limits = pageLimits): Prom
 function recordAt({ version }: StoredRecord, wallMs: number): StoredRecord {
   const history = { ancestors: [], isWhole: true, repeats: true };
   const dot = { wallMs, counter: 0, actor: 'n1.a' };
-  return encodeRecord({ key, dot, value: version.value, history, isTree: true }, crc32);
+  return encodeRecord({ key, dot, value: version.value, history, isTree: true }, crc32, murmur3);
 }
 
 const owner = { owns: () => true, isArriving: () => false };
@@ -186,7 +187,9 @@ test('a tree is read again only after its pages, its key or the floor that it wa
 
   // Only the key changes, and the pages wait for the floor.
   await store.removeRecord(decided);
-  await store.merge(encodeRecord({ key, dot: { wallMs: 30, counter: 0, actor: 'n1.a' }, value: key }, crc32));
+  await store.merge(
+    encodeRecord({ key, dot: { wallMs: 30, counter: 0, actor: 'n1.a' }, value: key }, crc32, murmur3),
+  );
   assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [1, 0]);
   await store.raiseFloors([{ partition: partitionOf(token, 16), floorMs: 40 }]);
   await readsOfSweep();

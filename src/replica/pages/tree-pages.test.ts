@@ -9,6 +9,7 @@ import { noPages, pageLimits, PageTree } from '../../core/pages/page-tree.ts';
 import { decodeTreeValue, encodeTreeValue } from '../../core/pages/tree-value.ts';
 import { treeName } from '../../core/pages/tree-name.ts';
 import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { PageCache } from './page-cache.ts';
 import { TreePages, withPages } from './tree-pages.ts';
 import { textOfName } from '../../../test/support/pages/stored-pages.ts';
@@ -20,7 +21,7 @@ test('pages that were just written are available, although the disk may not have
   const tree = treeName({ high: 1, low: 2 }, name);
   const pages = written.pages.map(({ name: key, bytes }) => ({
     tree,
-    record: encodeRecord({ key, dot, value: bytes }, crc32),
+    record: encodeRecord({ key, dot, value: bytes }, crc32, murmur3),
   }));
   const sources = {
     store: { get: () => undefined },
@@ -50,7 +51,7 @@ test('a command that reads entry after entry reruns a few times, not once for ea
   const held = new Map(
     written.pages.map(({ name: key, bytes }) => [
       textOfName(key),
-      encodeRecord({ key, dot, value: bytes }, crc32),
+      encodeRecord({ key, dot, value: bytes }, crc32, murmur3),
     ]),
   );
   assert.ok(held.size > 3_000);

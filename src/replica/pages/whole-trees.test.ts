@@ -14,6 +14,7 @@ import type { RunPage } from '../../core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { partitionOf } from '../../core/ring/token.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import { WholeTrees } from './whole-trees.ts';
 import { textOfName } from '../../../test/support/pages/stored-pages.ts';
@@ -40,9 +41,11 @@ function longValue(): LongValue {
 function written(tree: PageTree, dot: Dot, before?: StoredRecord): LongValue {
   const added = new NewPages(dot);
   const value = encodeTreeValue(began, [tree.write(added)]);
-  const pages = added.pages.map(({ name, bytes }) => encodeRecord({ key: name, dot, value: bytes }, crc32));
+  const pages = added.pages.map(({ name, bytes }) =>
+    encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
+  );
   return {
-    root: encodeRecord({ key, dot, value, history: historyAfter(before), isTree: true }, crc32),
+    root: encodeRecord({ key, dot, value, history: historyAfter(before), isTree: true }, crc32, murmur3),
     pages: new Map(pages.map((page) => [textOfName(page.key), page])),
   };
 }

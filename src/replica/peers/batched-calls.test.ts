@@ -8,6 +8,7 @@ import { runOf } from '../../core/record/entry-run.ts';
 import { Fingerprints, tokenList, tokenWords } from '../../core/record/fingerprint.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { decodeMessage, encodeReply, encodeRequest } from '../../protocol/message-codec.ts';
 import type { HeldRecords, RefusedRecord, Reply, Request } from '../../protocol/messages.ts';
 import { BatchedCalls } from './batched-calls.ts';
@@ -17,7 +18,11 @@ const header = { epoch: 1, incarnation: 1, sequence: 1, sentTick: 0, clock: { wa
 const timeoutMs = 2_000;
 const peers = ['n2', 'n3', 'n4', 'n5'] as NodeId[];
 const records = Array.from({ length: 40 }, (_, index) =>
-  encodeRecord({ key: Uint8Array.of(index), dot: { wallMs: 1 + index, counter: 0, actor: 'n1.a' } }, crc32),
+  encodeRecord(
+    { key: Uint8Array.of(index), dot: { wallMs: 1 + index, counter: 0, actor: 'n1.a' } },
+    crc32,
+    murmur3,
+  ),
 );
 
 function requestFor(kind: string, keys: readonly StoredRecord[]): Request {
@@ -65,7 +70,7 @@ function callsAt(
   const sent: [readonly NodeId[], Request][] = [];
   const ask: RemoteCalls['ask'] = (asked, request, _, onResult, onLateReply) => {
     sent.push([asked, request]);
-    const arrived = decodeMessage(encodeRequest(header, request));
+    const arrived = decodeMessage(encodeRequest(header, request), murmur3);
     assert.ok(arrived.type === 'request');
     for (const peer of asked) {
       onResult(peer, failure ?? answer(arrived.request));

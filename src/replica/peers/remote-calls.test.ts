@@ -9,6 +9,7 @@ import type { Transport } from '../../ports/transport.ts';
 import { decodeMessage } from '../../protocol/message-codec.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import { runOf } from '../../../test/support/core/entry-run-contract.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { RemoteCalls, type CallResult } from './remote-calls.ts';
 
@@ -30,7 +31,7 @@ function calls(suspicion?: ConstructorParameters<typeof RemoteCalls>[0]['suspici
     send(to, frame, tail) {
       tails.push(tail);
       const whole = tail === undefined ? frame : new Uint8Array(Buffer.concat([frame, tail]));
-      sent.push([to, decodeMessage(whole).header]);
+      sent.push([to, decodeMessage(whole, murmur3).header]);
       return to !== n3;
     },
   };
@@ -66,8 +67,8 @@ test('a reply from the incarnation that was asked finishes the call and cancels 
 test('a large record is sent to each peer without a copy', () => {
   const { remote, tails } = calls();
   const fields = { key: Uint8Array.of(1), dot: { wallMs: 1, counter: 0, actor: 'n1.abc123' } };
-  const long = encodeRecord({ ...fields, value: new Uint8Array(limits.peerPieceBytes) }, crc32);
-  const short = encodeRecord(fields, crc32);
+  const long = encodeRecord({ ...fields, value: new Uint8Array(limits.peerPieceBytes) }, crc32, murmur3);
+  const short = encodeRecord(fields, crc32, murmur3);
   for (const record of [long, short]) {
     const run = runOf([record]);
     const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax: 100, run } as const;

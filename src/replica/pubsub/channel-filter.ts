@@ -3,13 +3,13 @@
  * may match any channel, so it counts as setting all bits.
  */
 
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 
 const bits = 1_024;
 
 /** The index of a channel's bit in the filter. Sharded and ordinary channels use the same filter. */
 export function bitOf(channel: Uint8Array): number {
-  return tokenOf(channel).low % bits;
+  return murmurHash(channel).low % bits;
 }
 
 /** Whether `bit` is set. A filter with a non-standard length, such as `allChannels`, matches every channel. */

@@ -12,6 +12,7 @@ import { apply, id, join } from '../../../test/support/replica/members-stage.ts'
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { KeyWatch } from './key-watch.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 
 const key = keyOf(1);
 const value = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -135,6 +136,7 @@ test('clients poll the key while a replica does not support watches, like nodes 
   const clock = new ManualClock();
   const takes = new Map<string, boolean>();
   const watch = new KeyWatch({
+    partitioner: murmur3,
     id: id(1),
     incarnation: 1,
     transport: { send: () => assert.fail('it is asked') } as unknown as Transport,

@@ -11,7 +11,8 @@ import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
 import type { MaybePromise } from '../../core/maybe-promise.ts';
 import { Fingerprints, pushToken } from '../../core/record/fingerprint.ts';
 import type { VersionDigest } from '../../core/record/record.ts';
-import { textOfToken, tokenOf, type Token } from '../../core/ring/token.ts';
+import { textOfToken, type Token } from '../../core/ring/token.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import { everyEpoch } from '../../protocol/channel-messages.ts';
@@ -26,6 +27,7 @@ export interface KeyWatchOptions {
   readonly incarnation: number;
   readonly transport: Transport;
   readonly clock: Clock;
+  readonly partitioner: Partitioner;
   readonly clockReading: () => HlcTime;
   readonly peerIncarnation: (peer: NodeId) => number | undefined;
   readonly ownersOf: (token: Token) => readonly NodeId[];
@@ -71,7 +73,7 @@ export class KeyWatch {
    * the watch. See `NodeApi.watch` for usage.
    */
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void {
-    const token = tokenOf(key);
+    const token = this.#options.partitioner.tokenOf(key);
     const name = textOfToken(token);
     const watched: Watched = this.#watched.get(name) ?? { token, listeners: new Set(), asked: new Map() };
     this.#watched.set(name, watched);

@@ -55,6 +55,7 @@ export function createMessaging(
   });
   const keyWatch = new KeyWatch({
     ...shared,
+    partitioner: store.partitioner,
     ownersOf,
     takesQuestions: takesMessages,
     fingerprints: (tokens) => store.fingerprints(tokens),

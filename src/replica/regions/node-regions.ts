@@ -38,6 +38,7 @@ export function regionsOf(
     incarnation: identity.incarnation,
     serialStart,
     transport,
+    partitioner: store.partitioner,
     clockReading: () => node.nodeClock.last,
     logEntries: () => store.status().logEntries,
     onPeerLog,

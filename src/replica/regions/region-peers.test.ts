@@ -5,6 +5,7 @@ import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { foundingRecord, withRegions } from '../../core/ring/cluster-record.ts';
 import { exchangeMark } from '../../core/ring/regions.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { Transport } from '../../ports/transport.ts';
 import { decodeMessage, encodeRequest } from '../../protocol/message-codec.ts';
@@ -27,11 +28,12 @@ function peersOf(
   onGivenUp: (by: string) => void = () => undefined,
 ): RegionPeers {
   const peers = new RegionPeers({
+    partitioner: murmur3,
     config: { id: e1, timing: defaultTiming, quorum: { n: 1, r: 1, w: 1 } },
     incarnation: 1,
     transport: {
       send: (_, frame) => {
-        onMessage(decodeMessage(frame));
+        onMessage(decodeMessage(frame, murmur3));
         return true;
       },
     } as Partial<Transport> as Transport,

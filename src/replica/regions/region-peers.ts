@@ -22,8 +22,9 @@ import {
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { recordText } from '../../core/ring/cluster-record-text.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
-import { partitionOf, tokenOf } from '../../core/ring/token.ts';
+import { partitionOf } from '../../core/ring/token.ts';
 import { exchangeMark, sharedTerms, type OtherRegion, type RegionNode } from '../../core/ring/regions.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
@@ -64,6 +65,8 @@ export interface RegionPeersOptions {
   /** See `NodeOptions.serialStart`. */
   readonly serialStart?: number | undefined;
   readonly transport: Transport;
+  /** All regions have the same partitioner. */
+  readonly partitioner: Partitioner;
   readonly clock: Clock;
   readonly observer: Observer;
   readonly clockReading: () => HlcTime;
@@ -328,7 +331,8 @@ export class RegionPeers {
     const known = this.#known.find(({ region }) => region.name === name);
     const { record, heard } = known ?? {};
     const up = (record?.members ?? []).map(({ id }) => id).filter((id) => this.isUp(id));
-    const owners = heard?.ownersOf(partitionOf(tokenOf(key), record?.owners.length ?? 1)) ?? [];
+    const owners =
+      heard?.ownersOf(partitionOf(this.#options.partitioner.tokenOf(key), record?.owners.length ?? 1)) ?? [];
     const nodes = [...owners.filter((id) => up.includes(id)), ...up.filter((id) => !owners.includes(id))];
     const unfit = nodes.filter((id) => this.conditionOf(id)?.naming?.isFit === false);
     if (unfit.length === 0) return nodes;
@@ -442,7 +446,7 @@ export class RegionPeers {
     const { clock, observer } = this.#options;
     this.#health.heard(from.id, clock.monotonicNow());
     try {
-      const message = decodeMessage(frame);
+      const message = decodeMessage(frame, this.#options.partitioner);
       const { header } = message;
       if (message.type === 'request') void this.#answer(from, header, message.request);
       else if (header.epoch === everyEpoch) this.#talk.onReply(from, header, message.reply);

@@ -75,6 +75,7 @@ export class RegionRequests implements RegionsApi {
       version: record.version,
       level: record.level,
       partitions: record.owners.length,
+      ...(config.partitioner === 'redis-slots' ? { partitioner: config.partitioner } : {}),
       quorum: config.quorum,
       nodes: nodesOf(record),
       settings: members.settings,

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 
 import { defaultTiming, type NodeConfig, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
@@ -37,7 +38,14 @@ function sendingToOne(): {
   const config = { timing: defaultTiming, valueBytesMax: 200_000 } as NodeConfig;
   const placement = { partitions: 1 } as NodeContext['placement'];
   const sending = new RegionSending({
-    nodeContext: { config, placement, clock, checksum: crc32, observer: silentObserver },
+    nodeContext: {
+      config,
+      placement,
+      clock,
+      checksum: crc32,
+      partitioner: murmur3,
+      observer: silentObserver,
+    },
     regions: { heard: [region], isUp: () => true },
   });
   return { clock, asked, sending };

@@ -34,7 +34,10 @@ interface Way {
 }
 
 export interface RegionSendingOptions {
-  readonly nodeContext: Pick<NodeContext, 'config' | 'placement' | 'clock' | 'checksum' | 'observer'>;
+  readonly nodeContext: Pick<
+    NodeContext,
+    'config' | 'placement' | 'clock' | 'checksum' | 'partitioner' | 'observer'
+  >;
   readonly regions: Pick<RegionPeers, 'heard' | 'isUp'>;
 }
 
@@ -78,9 +81,9 @@ export class RegionSending {
     reads: Pick<ClientRequests, 'get'>,
     { key, timeoutMs }: { readonly key: Uint8Array; readonly timeoutMs?: number | undefined },
   ): Promise<Refusal | undefined> {
-    const { clock, config } = this.#options.nodeContext;
+    const { clock, config, partitioner } = this.#options.nodeContext;
     const untilMs = clock.monotonicNow() + (timeoutMs ?? config.timing.requestTimeoutMs);
-    const read = await readOnce(reads, { key, ofRecord: true });
+    const read = await readOnce(partitioner, reads, { key, ofRecord: true });
     if (read.kind === 'unavailable') return read;
     // A tombstone is purged only once all regions have it, so an absent key needs no confirmation.
     if (read.record === undefined || (await this.#confirm(read.record, untilMs))) return undefined;

@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { crc32 } from '../../core/crc32.ts';
 import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { healthyLink } from '../../sim/network/link-conditions.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { DoubtCause } from '../../storage/store.ts';
@@ -375,7 +376,7 @@ describe('sessions that fail', () => {
           value: bytes('v'),
           dot: { wallMs, counter: 0, actor: 'n1.aaaaaa' },
         };
-        await first.store?.merge(encodeRecord(fields, crc32));
+        await first.store?.merge(encodeRecord(fields, crc32, murmur3));
       }
       emptyDisk(last);
       cluster.start(last);

@@ -10,7 +10,7 @@ import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { emptySum, RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
@@ -56,7 +56,7 @@ async function put(node: SimNode, value: string, w = 2): Promise<string> {
 /** The value on a node's own disk. */
 async function valueAt(node: SimNode): Promise<string | undefined> {
   try {
-    const value = (await node.store?.get(key, tokenOf(key)))?.version.value;
+    const value = (await node.store?.get(key, murmurHash(key)))?.version.value;
     return value === undefined ? undefined : new TextDecoder().decode(value);
   } catch {
     return 'unreadable';
@@ -105,7 +105,7 @@ describe('a corrupt version that was never acknowledged and has no other copy', 
       assert.equal(await cluster.waitUntil(() => replacedAt(n1) === 1, 30 * second), true);
       assert.equal(await valueAt(n1), undefined);
       assert.equal(areInSync(stage), true);
-      assert.deepEqual(await n1.store?.listVersions({ first: tokenOf(key), last: tokenOf(key) }, 5), {
+      assert.deepEqual(await n1.store?.listVersions({ first: murmurHash(key), last: murmurHash(key) }, 5), {
         versions: [],
         next: undefined,
       });

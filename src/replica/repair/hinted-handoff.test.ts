@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { crc32 } from '../../core/crc32.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import {
   keyOf,
   playOnStage,
@@ -98,7 +99,7 @@ test('a hint that its target refuses stays, although others of its batch are del
     await world.sleep(second);
     await node(1).put({ key: keyOf(0), value });
     const dot = { wallMs: node(1).wallNow() + 60_000, counter: 0, actor: 'n1.aaaaaa' };
-    const ahead = encodeRecord({ key: keyOf(1), value, dot }, crc32);
+    const ahead = encodeRecord({ key: keyOf(1), value, dot }, crc32, murmur3);
     await machine(1).store?.putHint(machine(3).id, ahead);
     await startThird(stage);
     await world.sleep(3 * second);

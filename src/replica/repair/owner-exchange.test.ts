@@ -4,6 +4,7 @@ import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { tokenAfter, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { SummedVersion } from '../../core/tree/version-sum.ts';
 import type { HealingRequest, RecordsReply, VersionsReply } from '../../protocol/anti-entropy-messages.ts';
 import { OwnerExchange } from './owner-exchange.ts';
@@ -44,7 +45,7 @@ const listed = (versions: number[], next?: number): VersionsReply => ({
 
 function recordOf(key: string): StoredRecord {
   const dot = { wallMs: 1, counter: 0, actor: 'n2.a' };
-  return encodeRecord({ key: new TextEncoder().encode(key), dot }, crc32);
+  return encodeRecord({ key: new TextEncoder().encode(key), dot }, crc32, murmur3);
 }
 
 describe('an invalid reply is rejected', () => {

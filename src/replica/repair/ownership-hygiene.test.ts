@@ -6,6 +6,7 @@ import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { memberNamed } from '../../sim/plans/planned-cluster.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
@@ -52,6 +53,7 @@ function recordsIn(partitions: number, wallMs: number): StoredRecord[] {
     const record = encodeRecord(
       { key, dot: { wallMs, counter: number, actor: 'n1.old' }, value: key },
       crc32,
+      murmur3,
     );
     if (partitionOf(record.token, partitions) === partition) records.push(record);
   }

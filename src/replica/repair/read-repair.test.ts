@@ -4,6 +4,7 @@ import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeContext } from '../node-context.ts';
 import { ReadRepair } from './read-repair.ts';
 import type { OnResult, RemoteCalls } from '../peers/remote-calls.ts';
@@ -73,7 +74,7 @@ test('read repairs in flight are bounded, go only to replicas, and free their sl
     calls,
   };
   const dot = { wallMs: 1, counter: 0, actor: 'n1.abcdef' };
-  const record = encodeRecord({ key, dot, value: someValue }, crc32);
+  const record = encodeRecord({ key, dot, value: someValue }, crc32, murmur3);
   const readRepair = new ReadRepair(nodeContext as unknown as NodeContext);
   for (let repair = 0; repair <= replicaLimits.readRepairsInFlightMax; repair++)
     readRepair.repair(record, [n2, n4]);

@@ -9,6 +9,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { historyAfter } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { Store } from '../../storage/store.ts';
 
 type VersionAt = (laterMs: number, isAgreed?: boolean) => StoredRecord;
@@ -36,7 +37,11 @@ for (const [obstacle, put] of Object.entries(obstacles)) {
       const versionAt: VersionAt = (laterMs, isAgreed = false) => {
         const dot = { wallMs: nowMs + laterMs, counter: 0, actor: 'n9.gone' };
         const history = isAgreed ? historyAfter(undefined) : undefined;
-        return encodeRecord({ key: replicas.key, dot, value: bytes(`at ${laterMs}`), history }, crc32);
+        return encodeRecord(
+          { key: replicas.key, dot, value: bytes(`at ${laterMs}`), history },
+          crc32,
+          murmur3,
+        );
       };
       for (const node of [a, b]) {
         const store = node.store ?? assert.fail();

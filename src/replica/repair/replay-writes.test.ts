@@ -15,8 +15,9 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 
 function play(
   options: StageOptions,
@@ -26,7 +27,11 @@ function play(
 }
 
 function plainWrite({ key }: SplitReplicas, wallMs: number): StoredRecord {
-  return encodeRecord({ key, dot: { wallMs, counter: 0, actor: 'n9.x' }, value: bytes('new') }, crc32);
+  return encodeRecord(
+    { key, dot: { wallMs, counter: 0, actor: 'n9.x' }, value: bytes('new') },
+    crc32,
+    murmur3,
+  );
 }
 
 const previousLevel = { foundingLevel: levelFor.lateWrites - 1, upgrade: 'manual' } as const;
@@ -191,7 +196,7 @@ test('the hint of a rewrite does not replace the hint of a write that it lacks',
     const [a, , c] = key.replicas;
     await key.update(a, set('old'));
     const store = a.store ?? assert.fail();
-    const rewritten = await store.get(key.key, tokenOf(key.key));
+    const rewritten = await store.get(key.key, murmurHash(key.key));
     assert.ok(rewritten !== undefined);
     await key.split([c]);
     await store.putHint(c.id, plainWrite(key, rewritten.wallMs + 1));

@@ -15,6 +15,7 @@ import { LogStoreHarness, openTestStore } from '../../../test/support/storage/lo
 import type { LogStore } from '../../storage/log-store.ts';
 import type { DoubtCause } from '../../storage/store.ts';
 import { ownedPartitions, sharedPartitions } from '../../core/ring/owned-partitions.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { listVersions, TreeResponder } from './tree-responder.ts';
 
 const self = 'n1' as NodeId;
@@ -51,7 +52,7 @@ function recordIn(partition: number, valueBytes = 3): StoredRecord {
   for (let number = 0; ; number++) {
     const key = new TextEncoder().encode(`key-${number}`);
     const dot = { wallMs: 5, counter: 0, actor: 'n1.a' };
-    const record = encodeRecord({ key, dot, value: new Uint8Array(valueBytes) }, crc32);
+    const record = encodeRecord({ key, dot, value: new Uint8Array(valueBytes) }, crc32, murmur3);
     if (partitionOf(record.token, partitions) === partition) return record;
   }
 }
@@ -112,7 +113,7 @@ test('lists come in pages that leave nothing out', async () => {
   const { store } = await responder();
   for (let number = 0; number < 200; number++) {
     const key = new TextEncoder().encode(`key-${number}`);
-    await store.merge(encodeRecord({ key, dot: { wallMs: 5, counter: 0, actor: 'n1.a' } }, crc32));
+    await store.merge(encodeRecord({ key, dot: { wallMs: 5, counter: 0, actor: 'n1.a' } }, crc32, murmur3));
   }
   const ranges = [0, 1, 2, 3].map(rangeOf);
   const all = await listVersions(store, ranges, 1_000);

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { AdmissionLimit } from '../../core/admission-limit.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { AdmissionGate, type Admission } from './admission-gate.ts';
 import { writeFor } from './client-request.ts';
@@ -287,7 +288,7 @@ test('large values are written a few at a time, in order, and not for a disconne
   const value = new Uint8Array(replicaLimits.longWriteBytesMax / 2);
   const told: string[] = [];
   const enter = (name: string, options: { timeoutMs?: number; client?: { isGone: boolean } } = {}): void => {
-    const write = writeFor({ key: Buffer.from(name), value, ...options }, () => undefined);
+    const write = writeFor(murmur3, { key: Buffer.from(name), value, ...options }, () => undefined);
     assert.ok(LongWrites.isLong(write));
     longWrites.enter(write, {
       begin: () => told.push(name),

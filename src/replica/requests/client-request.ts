@@ -7,7 +7,7 @@
  */
 
 import type { TokenKey } from '../../core/record/key-bytes.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { WaitingClient } from './admission-gate.ts';
 import type {
@@ -56,9 +56,13 @@ export type KeyRequest = RequestOptions & Pick<PutRequest, 'key'>;
 const noValue = new Uint8Array(0);
 
 /** Creates a read request for a caller that has no request object of its own. */
-export function readFor(options: KeyRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
+export function readFor(
+  partitioner: Partitioner,
+  options: KeyRequest,
+  onOutcome: (outcome: ReadOutcome) => void,
+): ReadRequest {
   const { key: source, client } = options;
-  const token = tokenOf(source);
+  const token = partitioner.tokenOf(source);
   return {
     source,
     keyStart: 0,
@@ -73,14 +77,22 @@ export function readFor(options: KeyRequest, onOutcome: (outcome: ReadOutcome) =
 }
 
 /** Sends a single read. */
-export function readOnce(requests: Pick<ClientRequests, 'get'>, request: KeyRequest): Promise<ReadOutcome> {
-  return new Promise((resolve) => requests.get([readFor(request, resolve)]));
+export function readOnce(
+  partitioner: Partitioner,
+  requests: Pick<ClientRequests, 'get'>,
+  request: KeyRequest,
+): Promise<ReadOutcome> {
+  return new Promise((resolve) => requests.get([readFor(partitioner, request, resolve)]));
 }
 
 /** Creates a write request for a caller that has no request object of its own. */
-export function writeFor(options: PutRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
+export function writeFor(
+  partitioner: Partitioner,
+  options: PutRequest,
+  onOutcome: (outcome: WriteOutcome) => void,
+): WriteRequest {
   const { key: source, client, value, contentType, expiresAtMs } = options;
-  const [keyStart, keyLength, token, span] = [0, source.length, tokenOf(source), client?.span];
+  const [keyStart, keyLength, token, span] = [0, source.length, partitioner.tokenOf(source), client?.span];
   return {
     source,
     keyStart,
@@ -97,8 +109,12 @@ export function writeFor(options: PutRequest, onOutcome: (outcome: WriteOutcome)
 }
 
 /** Creates a delete request. It writes a tombstone even if this node does not have the key, since another node may have it. */
-export function deleteFor(request: KeyRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
-  return { ...writeFor({ ...request, value: noValue }, onOutcome), tombstone: true };
+export function deleteFor(
+  partitioner: Partitioner,
+  request: KeyRequest,
+  onOutcome: (outcome: WriteOutcome) => void,
+): WriteRequest {
+  return { ...writeFor(partitioner, { ...request, value: noValue }, onOutcome), tombstone: true };
 }
 
 /**

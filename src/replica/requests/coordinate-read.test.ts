@@ -39,6 +39,7 @@ import { placementFor } from '../../../test/support/core/placement-for.ts';
 import { WritesUnderWay } from '../floor/floor-promise.ts';
 import { PeerSuspicion } from '../peers/peer-suspicion.ts';
 import { jointOwners, type Holders } from '../../core/quorum.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { ReadRepair } from '../repair/read-repair.ts';
 import { RemoteCalls } from '../peers/remote-calls.ts';
 
@@ -50,7 +51,7 @@ const config = configWith({ n: 3, r: 3, w: 2 });
 
 function recordAt(counter: number, value: string): StoredRecord {
   const dot = { wallMs, counter, actor: 'n2.abcdef' };
-  return encodeRecord({ key, dot, value: new TextEncoder().encode(value) }, crc32);
+  return encodeRecord({ key, dot, value: new TextEncoder().encode(value) }, crc32, murmur3);
 }
 
 interface Stage {
@@ -94,7 +95,7 @@ async function startCoordinator(
   const nodeClock = nodeClockOn(clock);
   const transport: Pick<Transport, 'send'> = {
     send(to, frame) {
-      const message = decodeMessage(frame);
+      const message = decodeMessage(frame, murmur3);
       if (message.type !== 'request') return false;
       void answer(to, message.request).then((reply) =>
         setImmediate(() => calls.onReply({ id: to, incarnation: 1, life: 1 }, message.header, reply)),
@@ -126,6 +127,7 @@ async function startCoordinator(
     clock,
     random,
     checksum: crc32,
+    partitioner: murmur3,
     siblingKeys: new SiblingKeys(),
     groupKeys: { has: () => false, isGroupName: () => false, isWhole: true },
     observer,
@@ -154,7 +156,7 @@ async function startCoordinator(
     },
     read: (r, holders, nodes) =>
       new Promise((resolve) => {
-        const read = readFor({ key }, resolve);
+        const read = readFor(murmur3, { key }, resolve);
         routes.look();
         const route = routes.routeOf(read.token);
         coordinateReads(nodeContext, readRepair, {
@@ -332,7 +334,7 @@ test('a record that was corrupted in transit is requested from the next replica'
   const record = recordAt(1, 'apples');
   const damagedBytes = record.bytes.slice();
   damagedBytes.set([0x41], damagedBytes.length - 1);
-  const damaged = decodeRecord(damagedBytes);
+  const damaged = decodeRecord(damagedBytes, murmur3);
   // The first peer that is asked for the record sends a corrupt copy, and the next peer an intact copy.
   const handedOut: NodeId[] = [];
   const { ask, read } = await startCoordinator((peer, want) => {
@@ -389,7 +391,7 @@ test('a replica that has lost data and returns an older version is repaired too'
 
 test('a read does not return a version with a timestamp too far ahead', async () => {
   const dot = { wallMs: wallMs + 60_000, counter: 0, actor: 'n2.abcdef' };
-  const ahead = encodeRecord({ key, dot, value: new TextEncoder().encode('ahead') }, crc32);
+  const ahead = encodeRecord({ key, dot, value: new TextEncoder().encode('ahead') }, crc32, murmur3);
   const stage = await startCoordinator(() => ahead);
   await stage.store.merge(recordAt(1, 'held'));
   assert.equal((await stage.read(2)).kind, 'unavailable');

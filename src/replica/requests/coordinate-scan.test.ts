@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compareTokens, tokenOf, type Token } from '../../core/ring/token.ts';
+import { compareTokens, murmurHash, type Token } from '../../core/ring/token.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -33,7 +33,7 @@ async function scanAll(node: NodeApi, limit: number): Promise<{ entries: KeyEntr
     assert.equal(page.kind, 'page');
     if (page.kind !== 'page') break;
     const first = page.entries[0];
-    assert.ok(first === undefined || compareTokens(tokenOf(first.key), from) >= 0);
+    assert.ok(first === undefined || compareTokens(murmurHash(first.key), from) >= 0);
     assert.ok(page.next === undefined || compareTokens(page.next, from) > 0);
     entries.push(...page.entries);
     from = page.next;
@@ -64,7 +64,7 @@ test('every node shows all keys of the cluster, each once and in token order, wh
       assert.ok(pages > 1);
       for (const [index, entry] of entries.entries()) {
         const before = entries[index - 1];
-        assert.ok(before === undefined || compareTokens(tokenOf(before.key), tokenOf(entry.key)) <= 0);
+        assert.ok(before === undefined || compareTokens(murmurHash(before.key), murmurHash(entry.key)) <= 0);
       }
     }
   }));

@@ -7,6 +7,7 @@ import { crc32 } from '../../core/crc32.ts';
 import { limits } from '../../core/limits.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import { encodeRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { PutRequest, ReadOutcome, WriteOutcome } from './request-outcomes.ts';
 import type { WaitingClient } from './admission-gate.ts';
@@ -53,11 +54,19 @@ function gathered<Outcome, Asked, Request>(
 }
 
 function put(node: NodeApi, requests: readonly PutRequest[]): Promise<WriteOutcome[]> {
-  return gathered(requests, writeFor, (writes) => node.requests.put(writes));
+  return gathered(
+    requests,
+    (...call) => writeFor(murmur3, ...call),
+    (writes) => node.requests.put(writes),
+  );
 }
 
 function get(node: NodeApi, requests: readonly KeyRequest[]): Promise<ReadOutcome[]> {
-  return gathered(requests, readFor, (reads) => node.requests.get(reads));
+  return gathered(
+    requests,
+    (...call) => readFor(murmur3, ...call),
+    (reads) => node.requests.get(reads),
+  );
 }
 
 /** Counts the outcomes of each kind. */
@@ -289,7 +298,11 @@ test('a version with a timestamp far ahead of the clock of this node is rejected
     const dot = { wallMs: node(1).wallNow() + 60_000, counter: 0, actor: 'n1.aaaaaa' };
     for (const number of [1, 2, 3]) {
       for (const { key } of keysOf(5)) {
-        const ahead = encodeRecord({ key: Buffer.from(key ?? ''), value: encoder.encode('a'), dot }, crc32);
+        const ahead = encodeRecord(
+          { key: Buffer.from(key ?? ''), value: encoder.encode('a'), dot },
+          crc32,
+          murmur3,
+        );
         await machine(number).store?.merge(ahead);
       }
     }

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { apiOf, bytes, playOnStage } from '../../../test/support/replica/stage-harness-contract.ts';
 import { readFor } from './client-request.ts';
 import type { ReadMemory, ReadOutcome } from './request-outcomes.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 
 const sizes = { small: 100, large: 100_000, larger: 200_000, '{g}large': 150_000, '{g}small': 200 };
 const refusal = { code: 'OVERLOADED', message: 'no memory' } as const;
@@ -27,7 +28,7 @@ test('on every node, a batch fetches a large value only if its client admits the
             const memory: ReadMemory = {
               admit: (_, size) => (asked.set(name, size), admits ? undefined : refusal),
             };
-            return readFor({ key: bytes(name), memory }, (outcome) => {
+            return readFor(murmur3, { key: bytes(name), memory }, (outcome) => {
               all[at] = outcome;
               if (--missing === 0) resolve(all);
             });

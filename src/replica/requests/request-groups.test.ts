@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import { computePlacement, placementOf } from '../../core/ring/placement.ts';
-import { tokenOf, type Token } from '../../core/ring/token.ts';
+import { murmurHash, type Token } from '../../core/ring/token.ts';
 import type { PeerRank } from '../peers/peer-suspicion.ts';
 import { RequestRoutes, type Route } from './request-groups.ts';
 
 const encoder = new TextEncoder();
 const tokens: readonly Token[] = Array.from({ length: 2_000 }, (_, index) =>
-  tokenOf(encoder.encode(`key-${index}`)),
+  murmurHash(encoder.encode(`key-${index}`)),
 );
 
 function nodeId(number: number): NodeId {

@@ -10,6 +10,7 @@ import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeConfig, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import type { ErrorCode } from '../../core/errors.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { WritesUnderWay } from '../floor/floor-promise.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { WriteOutcome } from './request-outcomes.ts';
@@ -65,7 +66,7 @@ class Stage {
 
   write(): void {
     const key = new TextEncoder().encode('list');
-    const write = writeFor({ key, value: key, timeoutMs }, () => undefined);
+    const write = writeFor(murmur3, { key, value: key, timeoutMs }, () => undefined);
     this.#sender.sendWrites([write], 0, (_, outcome) => this.outcomes.push(outcome));
   }
 

@@ -11,7 +11,7 @@
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
 import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { replicaLimits } from '../replica-limits.ts';
 
 const slotBytes = 8;
@@ -36,7 +36,7 @@ export class LastWrites {
    */
   note(key: Uint8Array, { wallMs, counter }: HlcTime): HlcTime | undefined {
     const times = (this.#times ??= new Uint8Array(this.#slots * slotBytes));
-    const at = (tokenOf(key).low & (this.#slots - 1)) * slotBytes;
+    const at = (murmurHash(key).low & (this.#slots - 1)) * slotBytes;
     const before = { wallMs: readUint48(times, at), counter: readUint16(times, at + 6) };
     writeUint48(times, at, wallMs);
     writeUint16(times, at + 6, counter);

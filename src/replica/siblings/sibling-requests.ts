@@ -36,7 +36,7 @@ const dotOfRecord = { wallMs: 0, counter: 0, actor: '' };
 
 export class SiblingRequests implements SiblingsApi {
   readonly keys: SiblingKeys;
-  readonly #node: Pick<NodeApi, 'get' | 'requests' | 'wallNow'>;
+  readonly #node: Pick<NodeApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
   readonly #checksum: Checksum;
   readonly #valueBytesMax: number;
   readonly #lastWrites = new LastWrites();
@@ -46,7 +46,7 @@ export class SiblingRequests implements SiblingsApi {
   #plainTimes = 0;
 
   constructor(options: {
-    readonly node: Pick<NodeApi, 'get' | 'requests' | 'wallNow'>;
+    readonly node: Pick<NodeApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
     readonly keys: SiblingKeys;
     readonly valueBytesMax: number;
     readonly checksum: Checksum;
@@ -135,6 +135,7 @@ export class SiblingRequests implements SiblingsApi {
     let after: HlcTime | undefined;
     const outcome = await new Promise<WriteOutcome>((resolve) => {
       const write = writeFor(
+        this.#node.partitioner,
         {
           ...options,
           key,

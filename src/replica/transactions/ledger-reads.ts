@@ -16,7 +16,6 @@ import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { keyBytes, type TokenKey } from '../../core/record/key-bytes.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
-import { tokenOf } from '../../core/ring/token.ts';
 import { decodeLedger, type LedgerEntry } from '../../core/transactions/ledger.ts';
 import { agreedRead } from '../consensus/quorum-sizes.ts';
 import { ReadRepair } from '../repair/read-repair.ts';
@@ -50,7 +49,11 @@ export async function readLedger(
   { ledger, dot }: { readonly ledger: Uint8Array; readonly dot: Dot },
   deadlineMs: number,
 ): Promise<{ readonly entry: LedgerEntry | undefined } | undefined> {
-  const read = await readMajority(nodeContext, { ...keyBytes(ledger), token: tokenOf(ledger) }, deadlineMs);
+  const read = await readMajority(
+    nodeContext,
+    { ...keyBytes(ledger), token: nodeContext.partitioner.tokenOf(ledger) },
+    deadlineMs,
+  );
   if (read.kind === 'unavailable') return undefined;
   const entries = decodeLedger(read.kind === 'found' ? read.version.value : undefined);
   return { entry: entries.find((entry) => compareDots(entry.dot, dot) === 0) };

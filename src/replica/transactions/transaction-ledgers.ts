@@ -18,7 +18,7 @@ import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { tokenOf, type Token } from '../../core/ring/token.ts';
+import type { Token } from '../../core/ring/token.ts';
 import {
   decodeLedger,
   encodeLedger,
@@ -131,7 +131,7 @@ export class TransactionLedgers {
         ledgerKey(nodeContext().config.id, number),
       );
       ledgers = this.#keys
-        .map((key) => ({ key, holders: holdersOf(tokenOf(key)) }))
+        .map((key) => ({ key, holders: holdersOf(nodeContext().partitioner.tokenOf(key)) }))
         .toSorted((left, right) => shared(right) - shared(left) || 0);
       this.#ledgersByHolders.set(near, ledgers);
     }

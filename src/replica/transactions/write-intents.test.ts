@@ -15,6 +15,8 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { encodeLedger, isLedger, ledgerKey } from '../../core/transactions/ledger.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { Store } from '../../storage/store.ts';
 
@@ -32,14 +34,14 @@ async function leaveTransaction({ node, nodes }: Stage, isCommitted: boolean): P
   const dot = { wallMs: node(1).wallNow() + 1, counter: 0, actor: 'n9.gone' };
   if (isCommitted) {
     const value = encodeLedger([{ dot, isCommitted, keys }]);
-    const named = encodeRecord({ key: ledger, dot, value, history }, crc32);
+    const named = encodeRecord({ key: ledger, dot, value, history }, crc32, murmur3);
     for (const { store } of nodes) await store?.merge(named);
   }
   for (const key of keys) {
     const held = await node(1).get({ key });
     const before = held.kind === 'found' ? held.record : undefined;
-    const after = encodeRecord({ key, dot, value: bytes('new'), history }, crc32);
-    const intent = encodeIntent({ key, dot }, { ledger, before, after }, crc32);
+    const after = encodeRecord({ key, dot, value: bytes('new'), history }, crc32, murmur3);
+    const intent = encodeIntent({ key, token: murmurHash(key), dot }, { ledger, before, after }, crc32);
     for (const { store } of nodes) await store?.merge(intent);
   }
   return dot;
@@ -101,8 +103,8 @@ for (const isAborted of [false, true])
       // A slow node records an abort for a transaction that it no longer finds.
       const entries = isAborted ? [{ dot: left, isCommitted: false, keys: [] }] : [];
       const closed = [
-        ...keys.map((key) => encodeRecord({ key, dot, value: bytes('newer'), history }, crc32)),
-        encodeRecord({ key: ledger, dot, value: encodeLedger(entries), history }, crc32),
+        ...keys.map((key) => encodeRecord({ key, dot, value: bytes('newer'), history }, crc32, murmur3)),
+        encodeRecord({ key: ledger, dot, value: encodeLedger(entries), history }, crc32, murmur3),
       ];
       let closing: Promise<void> | undefined;
       const close = async (): Promise<void> => {

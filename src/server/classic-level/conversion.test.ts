@@ -7,7 +7,7 @@ import { test } from 'node:test';
 
 import { isNodeId } from '../../core/config.ts';
 import { formatDot } from '../../core/record/dot.ts';
-import { tokenOf } from '../../core/ring/token.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { zlibChecksum } from '../../platform/zlib-checksum.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { endsBeforeCut } from '../../../test/support/storage/power-cut.ts';
@@ -62,7 +62,7 @@ async function linesOf(store: Store, lines: readonly string[]): Promise<string[]
   const found = lines.map(async (line) => {
     const [text = ''] = line.split(' ');
     const key = new Uint8Array(Buffer.from(text, 'base64'));
-    const record = await store.get(key, tokenOf(key));
+    const record = await store.get(key, murmurHash(key));
     if (record === undefined) return `${text} nothing`;
     const { dot, checksum } = record.version;
     return `${text} ${formatDot(dot)} ${checksum.toString(16).padStart(8, '0')}`;

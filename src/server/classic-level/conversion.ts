@@ -20,6 +20,7 @@ import { isNodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { decodeRecord, verifyRecord, type StoredRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import {
   floorFileName,
   loadFloors,
@@ -178,7 +179,7 @@ class Conversion {
   #recordOf({ key: row, value }: Row): StoredRecord | undefined {
     const key = row.subarray(2 + (row[1] ?? 0) + tokenBytes);
     try {
-      const record = decodeRecord(value);
+      const record = decodeRecord(value, murmur3);
       if (compareBytes(record.key, key) === 0 && verifyRecord(record, this.#options.checksum)) return record;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;

@@ -3,6 +3,7 @@ import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 import {
   dot,
@@ -148,7 +149,7 @@ describe('timestamps', () => {
 
 describe('the quiet phase', () => {
   const record = (wallMs: number): StoredRecord =>
-    encodeRecord({ key: Uint8Array.of(1), dot: dot(wallMs), value: uniqueValue(1, 30) }, crc32);
+    encodeRecord({ key: Uint8Array.of(1), dot: dot(wallMs), value: uniqueValue(1, 30) }, crc32, murmur3);
 
   test('detects an undelivered hint', () => {
     const hint = { target: node, count: 1, bytes: 10 };

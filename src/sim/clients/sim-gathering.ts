@@ -36,12 +36,12 @@ export class SimGathering {
 
   put(api: NodeApi, scope: ProcessScope, request: PutRequest): Promise<WriteOutcome> {
     const { writes } = this.#of(api, scope);
-    return new Promise((resolve) => writes.push(writeFor(request, resolve)));
+    return new Promise((resolve) => writes.push(writeFor(api.partitioner, request, resolve)));
   }
 
   get(api: NodeApi, scope: ProcessScope, request: KeyRequest): Promise<ReadOutcome> {
     const { reads } = this.#of(api, scope);
-    return new Promise((resolve) => reads.push(readFor(request, resolve)));
+    return new Promise((resolve) => reads.push(readFor(api.partitioner, request, resolve)));
   }
 
   #of(api: NodeApi, scope: ProcessScope): Gathered {

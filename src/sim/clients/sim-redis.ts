@@ -45,7 +45,9 @@ export class SimRedis {
     const wallNow = (): number => node.wallNow();
     const after = (delayMs: number, callback: () => void): (() => void) =>
       scheduler.after(Math.ceil(delayMs * 1_000), () => scope.enter(callback));
-    const gathering = new RequestGathering(new SingleValues(node), (send) => after(0, send));
+    const gathering = new RequestGathering(new SingleValues(node), node.partitioner, (send) =>
+      after(0, send),
+    );
     const config = {
       version: '',
       valueBytesMax: 1 << 20,

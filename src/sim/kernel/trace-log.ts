@@ -10,6 +10,7 @@ import type { NodeId } from '../../core/config.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import { decodeMessage } from '../../protocol/message-codec.ts';
 import { keyOf } from '../../core/record/key-bytes.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { Message } from '../../protocol/messages.ts';
 import type { Scheduler } from './scheduler.ts';
 
@@ -67,7 +68,9 @@ export class TraceLog {
   /** Writes a line for a frame. Its `node` is the receiver if the frame arrived, and otherwise the sender. */
   addFrame(what: string, from: NodeId, to: NodeId, frame: Uint8Array): void {
     const at = what === 'arrived' ? to : from;
-    this.add('frame', at, { what, from, to, bytes: frame.length, ...traceFields(decodeMessage(frame)) });
+    // A trace shows no tokens, so any partitioner will do.
+    const fields = traceFields(decodeMessage(frame, murmur3));
+    this.add('frame', at, { what, from, to, bytes: frame.length, ...fields });
   }
 }
 

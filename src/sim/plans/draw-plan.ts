@@ -29,6 +29,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     workers,
     zones: workers > 1 ? 1 : drawZones(random.fork('zones'), nodes),
     partitions: random.pick([1, 4, 16]),
+    ...(random.fork('partitioner').below(3) === 0 ? { partitioner: 'redis-slots' } : {}),
     quorum,
     quorumMode: random.below(4) === 0 ? 'strict' : 'sloppy',
     durability,

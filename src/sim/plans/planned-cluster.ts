@@ -52,6 +52,7 @@ export function plannedCluster(
     config: {
       clusterName: 'simulated',
       partitions: plan.partitions,
+      partitioner: plan.upgradedAtMicros === undefined ? plan.partitioner : undefined,
       quorum: plan.quorum,
       quorumMode: plan.quorumMode,
       valueBytesMax: 1 << 20,

@@ -79,6 +79,7 @@ export function logStoreOf(plan: SwarmPlan): OpenStore {
       observer,
       checksum: crc32,
       partitions: config.partitions,
+      partitioner: config.partitioner,
       durability: plan.durability,
       // Set here, because a node that runs another release does not tell its store which key prefixes keep siblings (concurrent versions).
       siblings: new SiblingKeys(config.siblings),

@@ -132,6 +132,7 @@ function addSizes(plan: SwarmPlan, add: Add): void {
       faults: { ...plan.faults, bitRot: false, oldDisks: false, emptyDisks: false, lyingSyncs: false },
     });
   if (plan.durability.mode !== 'always') add('durability always', { durability: { mode: 'always' } });
+  if (plan.partitioner !== undefined) add('the default partitioner', { partitioner: undefined });
   if (plan.partitions > 1) add('one partition', { partitions: 1 });
 }
 

@@ -4,6 +4,7 @@
  */
 
 import type { Durability, NodeConfig, QuorumSettings, Timing } from '../../core/config.ts';
+import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import type { DiskLatency } from '../disk/disk-latency.ts';
 import type { LinkConditions } from '../network/link-conditions.ts';
 import type { FaultKinds } from './fault-kinds.ts';
@@ -40,6 +41,8 @@ export interface SwarmPlan {
   /** The number of zones, over which the nodes are spread round-robin; 1 if zones are not used. With workers, each machine is a zone. */
   readonly zones: number;
   readonly partitions: number;
+  /** `murmur3` if absent. A rolling upgrade always uses `murmur3`, the only partitioner of earlier releases. */
+  readonly partitioner?: PartitionerName | undefined;
   readonly quorum: QuorumSettings;
   readonly quorumMode: NodeConfig['quorumMode'];
   readonly durability: Durability;

@@ -8,7 +8,6 @@
  */
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { tokenOf } from '../../core/ring/token.ts';
 import {
   cachesKeepTheirSize,
   usedKeysStay,
@@ -223,7 +222,7 @@ async function bytesHeld(cluster: SimCluster, { partitions }: SwarmPlan): Promis
     const store = cluster.nodes.find(({ id }) => id === first)?.store;
     const page = await store?.scan({ partition, limit: 1_000 });
     for (const { key, digest } of page?.entries ?? []) {
-      const record = digest.tombstone ? undefined : await store?.get(key, tokenOf(key));
+      const record = digest.tombstone ? undefined : await store?.get(key, store.partitioner.tokenOf(key));
       if (decoder.decode(key).startsWith(prefix)) bytes += key.length + (record?.version.value.length ?? 0);
     }
   }

@@ -10,7 +10,7 @@
 import type { CacheCut } from '../../core/caches/cache-limits.ts';
 import { StoreError } from '../../core/errors.ts';
 import { beginsWith, type KeyBytes } from '../../core/record/key-bytes.ts';
-import { textOfToken, tokenOf } from '../../core/ring/token.ts';
+import { murmurHash, textOfToken } from '../../core/ring/token.ts';
 import { isOfStore } from '../../core/transactions/ledger.ts';
 
 interface KnownCache extends CacheCut {
@@ -114,7 +114,7 @@ export class CacheCuts {
           cutMs: Math.max(...same.map(({ cutMs }) => cutMs)),
           isApart: same.some(({ isApart }) => isApart === true),
           bytes,
-          name: textOfToken(tokenOf(bytes)),
+          name: textOfToken(murmurHash(bytes)),
         };
       })
       .toSorted((left, right) => right.bytes.length - left.bytes.length);

@@ -7,6 +7,7 @@ import { errorCodeOf } from '../../core/errors.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { openTestStore, testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
@@ -105,7 +106,11 @@ test('an intent is evicted like any other version', async (t) => {
   const opened = await CachingStore.open(t);
   const { key } = old;
   const dot = { wallMs: 1_500, counter: 0, actor: 'n1.test' };
-  const open = encodeIntent({ key, dot }, { ledger: key, before: old, after: undefined }, crc32);
+  const open = encodeIntent(
+    { key, token: murmurHash(key), dot },
+    { ledger: key, before: old, after: undefined },
+    crc32,
+  );
   await opened.store.merge(open);
   await opened.caches.raise([{ prefix: '', cutMs: 2_000 }]);
   assert.deepEqual(await opened.held([old]), []);

@@ -23,7 +23,7 @@ import { equalBytes } from '../../core/bytes.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { tokenOfTree } from '../../core/pages/tree-name.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
-import { partitionOf, textOfToken, tokenOf, type Token } from '../../core/ring/token.ts';
+import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -418,11 +418,11 @@ export class StoreCaches {
     prefixes: readonly Uint8Array[],
     visit: (table: PartitionIndex, slot: number) => void,
   ): Promise<void> {
-    const { own, branches } = this.#open.index;
+    const { own, branches, partitioner } = this.#open.index;
     const filter = { branches: branches.selectedBy({ prefixes, hasTags: false }) };
     // A slot whose top-level prefix is unknown may be assigned an ordinal during the walk. Select all ordinals, so that it is not missed.
     if (branches.unknownSlots > 0) filter.branches.fill(1);
-    for (const token of prefixes.map((prefix) => tokenOf(prefix))) {
+    for (const token of prefixes.map((prefix) => partitioner.tokenOf(prefix))) {
       const table = own.table(token);
       for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) visit(table, slot);
     }

@@ -191,16 +191,16 @@ class FloorSweep {
    */
   #sweepPromises(): void {
     const { storedPromises, own } = this.#index;
-    const table = storedPromises.tables[0];
-    let slot = table?.firstSlot() ?? -1;
-    while (table !== undefined && slot >= 0) {
-      const token = table.tokenAt(slot);
-      const held = own.table(token).find(token);
-      const isIntent = held >= 0 && own.table(token).isIntentAt(held);
-      const isVoid = !isIntent && table.wallMsAt(slot) <= this.#floors.floorFor(token);
-      if (isVoid) this.#index.removeSlot(storedPromises, table, slot);
-      // Removing a slot shifts the following entries back by one, so examine the same slot again.
-      slot = table.slotAfter(isVoid ? slot - 1 : slot);
+    for (const table of storedPromises.tables) {
+      for (let slot = table.firstSlot(); slot >= 0;) {
+        const token = table.tokenAt(slot);
+        const held = own.table(token).find(token);
+        const isIntent = held >= 0 && own.table(token).isIntentAt(held);
+        const isVoid = !isIntent && table.wallMsAt(slot) <= this.#floors.floorFor(token);
+        if (isVoid) this.#index.removeSlot(storedPromises, table, slot);
+        // Removing a slot shifts the following entries back by one, so examine the same slot again.
+        slot = table.slotAfter(isVoid ? slot - 1 : slot);
+      }
     }
   }
 

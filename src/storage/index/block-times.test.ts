@@ -3,14 +3,14 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
-import { allTokens, tokenOf } from '../../core/ring/token.ts';
+import { allTokens, murmurHash } from '../../core/ring/token.ts';
 import { isCollectable } from '../../core/stability.ts';
 import { RunningSum } from '../../core/tree/version-sum.ts';
 import { blockSlots, BlockTimes } from './block-times.ts';
 import { slotWords, type SlotEntry } from './index-slot.ts';
 import { PartitionIndex } from './partition-index.ts';
 
-const tokens = Array.from({ length: 50_000 }, (_, number) => tokenOf(Buffer.from(`key:${number}`)));
+const tokens = Array.from({ length: 50_000 }, (_, number) => murmurHash(Buffer.from(`key:${number}`)));
 
 /** Inserts or overwrites the key with this number, and returns its slot. */
 function put(table: PartitionIndex, key: number, fields: Partial<SlotEntry>): number {

@@ -8,6 +8,7 @@ import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { supersedes } from '../../core/record/merge.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
 import { EntryReader, type EntryPlace } from '../log/entry-reader.ts';
 import { LogIndex } from './log-index.ts';
@@ -24,7 +25,7 @@ async function newIndex(): Promise<{
   readonly at: (position: number) => EntryPlace;
 }> {
   const segments = new SegmentTable();
-  const reader = new EntryReader({ checksum: crc32, onDamage: () => undefined });
+  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onDamage: () => undefined });
   const index = new LogIndex({ segments, reader, partitions: 4 });
   const files = await Promise.all(
     [1, 2].map((id) => new SimDisk().open(`${id}`, 'create').then((file) => ({ id, file }))),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
-import { compareTokens, tokenOf, type Token } from '../../core/ring/token.ts';
+import { compareTokens, murmurHash, type Token } from '../../core/ring/token.ts';
 import { RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';
 import { slotWords, type SlotEntry } from './index-slot.ts';
 import { PartitionIndex } from './partition-index.ts';
@@ -34,7 +34,7 @@ function filled(options: { readonly count: number; readonly partitionBits: numbe
   const index = new PartitionIndex({ partitionBits: options.partitionBits });
   const tokens: Token[] = [];
   for (let number = 0; tokens.length < options.count; number++) {
-    const hash = tokenOf(new TextEncoder().encode(`key:${number}`));
+    const hash = murmurHash(new TextEncoder().encode(`key:${number}`));
     const token = { high: (hash.high >>> options.partitionBits) >>> 0, low: hash.low };
     tokens.push(token);
     index.insert(entryFor(token, { offset: number }));
@@ -315,7 +315,7 @@ test('a table takes at most 56 bytes a key at any size, and under 51 on average'
   const index = new PartitionIndex({ partitionBits: 0 });
   let sum = 0;
   for (let count = 1; count <= 20_000; count++) {
-    const { high, low } = tokenOf(new TextEncoder().encode(`key:${count}`));
+    const { high, low } = murmurHash(new TextEncoder().encode(`key:${count}`));
     index.insert(entryFor({ high, low }));
     const bytesPerKey = index.memoryBytes / count;
     if (count >= 500) assert.ok(bytesPerKey <= 56, `${bytesPerKey} bytes a key at ${count} keys`);

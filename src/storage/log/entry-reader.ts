@@ -13,7 +13,8 @@ import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { recordExpiryOffset } from '../../core/record/encoded-record.ts';
 import { decodeRecord, recordKeyOffset, type StoredRecord } from '../../core/record/record.ts';
-import { compareTokens, tokenOf, type Token } from '../../core/ring/token.ts';
+import { compareTokens, type Token } from '../../core/ring/token.ts';
+import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { entryFits, entryHeaderBytes, entryIsIntact } from './segment-format.ts';
 import type { Segment } from './segment.ts';
 
@@ -34,11 +35,17 @@ export type DamageListener = (place: EntryPlace, reason: string) => void;
 
 export class EntryReader {
   readonly checksum: Checksum;
+  readonly partitioner: Partitioner;
   readonly #onDamage: DamageListener;
   #scratch = new Uint8Array(limits.keyBytesMax + 1024);
 
-  constructor(options: { readonly checksum: Checksum; readonly onDamage: DamageListener }) {
+  constructor(options: {
+    readonly checksum: Checksum;
+    readonly partitioner: Partitioner;
+    readonly onDamage: DamageListener;
+  }) {
     this.checksum = options.checksum;
+    this.partitioner = options.partitioner;
     this.#onDamage = options.onDamage;
   }
 
@@ -84,7 +91,7 @@ export class EntryReader {
       if (segment.file.readSync(head, offset) === head.length) {
         const keyEnd = keyStart + readUint16(head, keyStart - 6);
         const key = head.subarray(keyStart, keyEnd);
-        if (keyEnd <= head.length && compareTokens(tokenOf(key), token) === 0) return key;
+        if (keyEnd <= head.length && compareTokens(this.partitioner.tokenOf(key), token) === 0) return key;
       }
     } catch (error) {
       this.#onDamage(place, errorMessageOf(error));
@@ -92,7 +99,7 @@ export class EntryReader {
     }
     // The key is long or corrupt, so read the whole entry and verify its checksum.
     const bytes = this.#bytesSync(place);
-    return bytes === undefined ? undefined : recordAt(bytes, nameLength).key;
+    return bytes === undefined ? undefined : this.#decode(bytes, nameLength).key;
   }
 
   /**
@@ -104,7 +111,7 @@ export class EntryReader {
     const recordStart = entryHeaderBytes + nameLength;
     if (length <= storageLimits.synchronousReadBytesMax) {
       const bytes = this.#bytesSync(place);
-      return bytes === undefined ? undefined : recordAt(bytes, nameLength).version.expiresAtMs;
+      return bytes === undefined ? undefined : this.#decode(bytes, nameLength).version.expiresAtMs;
     }
     const head = new Uint8Array(recordStart + recordKeyOffset);
     const expiry = new Uint8Array(6);
@@ -154,7 +161,7 @@ export class EntryReader {
 
   #verified(place: EntryPlace, bytes: Uint8Array, read: number, nameLength: number): StoredRecord {
     const { length } = place;
-    if (read === length && this.#isIntact(bytes)) return recordAt(bytes, nameLength);
+    if (read === length && this.#isIntact(bytes)) return this.#decode(bytes, nameLength);
     this.#onDamage(place, 'the entry does not match its checksum');
     throw corruptError(place);
   }
@@ -164,7 +171,7 @@ export class EntryReader {
    * caller then rereads the entry with `record`, which reports the corruption.
    */
   recordIn(bytes: Uint8Array, nameLength: number): StoredRecord | undefined {
-    return this.#isIntact(bytes) ? recordAt(bytes, nameLength) : undefined;
+    return this.#isIntact(bytes) ? this.#decode(bytes, nameLength) : undefined;
   }
 
   #isIntactSync(place: EntryPlace): boolean {
@@ -184,6 +191,10 @@ export class EntryReader {
   }
 
   /** Whether the bytes from `start` to `end` (exclusive) are exactly one intact entry. */
+  #decode(bytes: Uint8Array, nameLength: number): StoredRecord {
+    return decodeRecord(bytes, this.partitioner, entryHeaderBytes + nameLength);
+  }
+
   #isIntact(bytes: Uint8Array, start = 0, end = bytes.length): boolean {
     return (
       entryFits(bytes, start, end) &&
@@ -199,11 +210,6 @@ export function corruptError(place: EntryPlace): StoreError {
     `the record at offset ${place.offset} of ${place.segment.path} does not match its checksum; ` +
       'it will be repaired when the key is overwritten or copied from another replica',
   );
-}
-
-/** Decodes the record of an entry. */
-function recordAt(bytes: Uint8Array, nameLength: number): StoredRecord {
-  return decodeRecord(bytes, entryHeaderBytes + nameLength);
 }
 
 function startsWith(bytes: Uint8Array, offset: number, key: Uint8Array): boolean {

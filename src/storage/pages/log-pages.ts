@@ -9,7 +9,7 @@ import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { tokenOf, type Token } from '../../core/ring/token.ts';
+import type { Token } from '../../core/ring/token.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogReader } from '../read/log-reader.ts';
@@ -38,7 +38,7 @@ export class LogPages implements PageStore {
     const { index } = this.#options;
     const space = index.trees.get(tree);
     if (space === undefined) return false;
-    const token = tokenOf(name);
+    const token = index.partitioner.tokenOf(name);
     const table = space.table(token);
     // Two different page names very rarely have the same token and timestamp, so the name is not read from disk for comparison. After a
     // false positive the page stays missing, and the next read of it fetches it from another replica.
@@ -53,7 +53,7 @@ export class LogPages implements PageStore {
   get(tree: TreeName, name: PageName): MaybePromise<StoredRecord | undefined> {
     const space = this.#options.index.trees.get(tree);
     if (space === undefined) return undefined;
-    const found = this.#options.reader.get(space, name, tokenOf(name));
+    const found = this.#options.reader.get(space, name, this.#options.index.partitioner.tokenOf(name));
     // A failed read has already marked the page as corrupt, so the error can be ignored.
     return found instanceof Promise ? found.catch(() => undefined) : found;
   }
@@ -110,7 +110,7 @@ export class LogPages implements PageStore {
     const space = index.trees.get(tree);
     if (space === undefined) return 0;
     const kept = new Set<number>();
-    for (const name of live) kept.add(numberOf(tokenOf(name)));
+    for (const name of live) kept.add(numberOf(index.partitioner.tokenOf(name)));
     let forgotten = 0;
     // Slots move when pages are added or removed, so the scan resumes from a token instead of a slot number.
     let from: Token | undefined = { high: 0, low: 0 };

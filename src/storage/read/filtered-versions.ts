@@ -5,7 +5,7 @@
  */
 
 import type { KeyFilter } from '../../core/key-branch.ts';
-import { compareTokens, isInRange, tokenOf, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { compareTokens, isInRange, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';
 import { findSelected, type SlotFilter } from '../index/index-slot.ts';
 import type { LogIndex } from '../index/log-index.ts';
@@ -22,7 +22,7 @@ export async function listFiltered(
 ): Promise<VersionPage> {
   const { filteredSlotsPerTurn, filteredSlotsMax } = storageLimits;
   const { prefixes, expiringFromMs } = filter;
-  const tokens = [...filter.tokens, ...prefixes.map((prefix) => tokenOf(prefix))];
+  const tokens = [...filter.tokens, ...prefixes.map((prefix) => index.partitioner.tokenOf(prefix))];
   const slotFilter = (): SlotFilter => ({ branches: index.branches.selectedBy(filter), expiringFromMs });
   const versions: ListedVersion[] = [];
   let selected = slotFilter();

@@ -9,13 +9,13 @@
 import type { NodeId } from '../../core/config.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { Fingerprints, tokenWords } from '../../core/record/fingerprint.ts';
-import { errorCodeOf } from '../../core/errors.ts';
+import { errorCodeOf, outOfRange } from '../../core/errors.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { rejection, type MaybePromise } from '../../core/maybe-promise.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
-import { allTokens, compareTokens, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { allTokens, compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { EntryPlace, EntryReader } from '../log/entry-reader.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogTail } from '../log/log-tail.ts';
@@ -186,26 +186,35 @@ export class LogReader {
     return await this.#recordsOf(this.#index.storedPromises, limit, allTokens);
   }
 
-  /** Reads up to `limit` records from a key space that has a single index table. */
-  async #recordsOf(space: KeySpace, limit: number, range: TokenRange): Promise<readonly StoredRecord[]> {
-    const [table] = space.tables;
-    if (table === undefined) return [];
-    const records: StoredRecord[] = [];
-    let bytes = 0;
-    let failure: unknown;
+  /** Finds the first `limit` entries of a key space in a token range. */
+  #placesIn(
+    space: KeySpace,
+    limit: number,
+    range: TokenRange,
+  ): readonly { readonly token: Token; readonly place: EntryPlace }[] {
     const places: { readonly token: Token; readonly place: EntryPlace }[] = [];
-    for (
-      let slot = table.seek(range.first);
-      slot >= 0 && places.length < limit;
-      slot = table.slotAfter(slot)
-    ) {
-      const token = table.tokenAt(slot);
-      if (compareTokens(token, range.last) > 0) break;
-      const place = this.#index.placeOf(table, slot);
-      if (places.length > 0 && bytes + place.length > storageLimits.hintReadBytesMax) break;
-      bytes += place.length;
-      places.push({ token, place });
+    let bytes = 0;
+    const { tables } = space;
+    const first = partitionOf(range.first, tables.length);
+    for (let number = first; number <= partitionOf(range.last, tables.length); number++) {
+      const table = tables[number] ?? outOfRange();
+      const start = number === first ? table.seek(range.first) : table.firstSlot();
+      for (let slot = start; slot >= 0; slot = table.slotAfter(slot)) {
+        const token = table.tokenAt(slot);
+        if (places.length >= limit || compareTokens(token, range.last) > 0) return places;
+        const place = this.#index.placeOf(table, slot);
+        if (places.length > 0 && bytes + place.length > storageLimits.hintReadBytesMax) return places;
+        bytes += place.length;
+        places.push({ token, place });
+      }
     }
+    return places;
+  }
+
+  async #recordsOf(space: KeySpace, limit: number, range: TokenRange): Promise<readonly StoredRecord[]> {
+    const records: StoredRecord[] = [];
+    let failure: unknown;
+    const places = this.#placesIn(space, limit, range);
     for (const { place } of places) place.segment.pin();
     try {
       for (const { token, place } of places) {

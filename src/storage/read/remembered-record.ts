@@ -42,7 +42,7 @@ export function rememberedRecord(
 
 function decoded(bytes: Uint8Array, start: number, end: number, token: Token): StoredRecord | undefined {
   try {
-    return decodeRecord(bytes, start, end, token);
+    return decodeRecord(bytes, token, start, end);
   } catch (error) {
     if (error instanceof StoreError) return undefined;
     throw error;

@@ -21,7 +21,6 @@ import { segmentPath, type SegmentName } from '../log/segment-name.ts';
 import { errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { decodeRecord } from '../../core/record/record.ts';
-import { tokenOf } from '../../core/ring/token.ts';
 import { FileWindow } from '../log/file-window.ts';
 import { scanSegment, type SegmentScanResult } from '../log/segment-scan.ts';
 import { Segment } from '../log/segment.ts';
@@ -188,7 +187,7 @@ function replayEntry(
   const place = { segment, offset, length: entry.length };
   const space = index.space(entry.spaceName);
   if (entry.kind === recordKind) {
-    const record = decodeRecord(payload);
+    const record = decodeRecord(payload, index.partitioner);
     segment.note(recordKind, space, entry.length);
     index.applyRecord(space, record, place);
     // Cache the key, since its next version often follows soon. B+tree pages are skipped, because each has only one version.
@@ -204,7 +203,11 @@ function replayEntry(
     );
   }
   segment.note(dropKind, space, entry.length);
-  index.applyDrop(space, { ...keyBytes(drop.key), token: tokenOf(drop.key), ...drop.dot }, place);
+  index.applyDrop(
+    space,
+    { ...keyBytes(drop.key), token: index.partitioner.tokenOf(drop.key), ...drop.dot },
+    place,
+  );
 }
 
 export interface OpenedSegment {

@@ -14,6 +14,7 @@
 
 import type { Checksum } from '../../core/crc32.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
+import { createPartitioner, type PartitionerSettings } from '../../core/ring/partitioner.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { cacheFile, type StoreCaches } from '../caches/store-caches.ts';
@@ -30,11 +31,10 @@ import { logDirectory, parseSegmentName, segmentPath, type SegmentName } from '.
 import { SegmentTable, type Segment } from '../log/segment.ts';
 import { storageLimits } from '../storage-limits.ts';
 
-export interface RecoveryOptions {
+export interface RecoveryOptions extends PartitionerSettings {
   readonly disk: Disk;
   readonly observer: Observer;
   readonly checksum: Checksum;
-  readonly partitions: number;
   readonly quarantine: Quarantine;
   /** The key prefixes that are configured for eviction. Recovery needs them, because each index slot records its key's prefix. */
   readonly caches?: StoreCaches;
@@ -144,6 +144,7 @@ class Recovery {
     const { checksum, quarantine, partitions, caches } = this.#options;
     const reader = new EntryReader({
       checksum,
+      partitioner: createPartitioner(this.#options),
       onDamage: ({ segment, offset, length }, reason) =>
         quarantine.note({ file: segment.path, offset, bytes: length, reason }),
     });

@@ -8,6 +8,8 @@
 
 import type { Checksum } from '../../core/crc32.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
+import type { PartitionerName } from '../../core/ring/partitioner.ts';
+import { partitionerMarkerPath, writeMarker } from '../node-files/partitioner-marker.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Store } from '../store.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
@@ -32,6 +34,7 @@ export interface BackupOptions {
   readonly floors: StabilityFloors;
   readonly cuts: CacheCuts;
   readonly checksum: Checksum;
+  readonly partitioner: PartitionerName;
 }
 
 /** Writes the backup, which is durable once the call resolves. No segment or checkpoint may be deleted until then. */
@@ -43,6 +46,7 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   const cuts = options.cuts.all;
   await disk.makeDirectory(`${path}/${logDirectory}`);
   await disk.makeDirectory(`${path}/${snapshotDirectory}`);
+  if (options.partitioner === 'redis-slots') await writeMarker(disk, `${path}/${partitionerMarkerPath}`);
   const linked = new Set<Segment>();
   const link = async (finished: readonly Segment[]): Promise<void> => {
     for (const segment of finished) {

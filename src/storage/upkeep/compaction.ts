@@ -25,7 +25,7 @@ import {
 } from '../../core/record/encoded-record.ts';
 import { isExpiredBy, stubOf } from '../../core/record/expired-stub.ts';
 import { decodeRecord } from '../../core/record/record.ts';
-import { tokenOf, type Token } from '../../core/ring/token.ts';
+import type { Token } from '../../core/ring/token.ts';
 import { nextTurn, sleep, type Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Random } from '../../ports/random.ts';
@@ -233,11 +233,11 @@ class Compaction {
 
   /** The log entry that replaces a live entry if its version expired before the horizon; undefined if the entry is to be copied. */
   #stubEntry(entry: EntryView, bytes: Uint8Array): Uint8Array | undefined {
-    const { expiryHorizonMs, checksum } = this.#options;
+    const { expiryHorizonMs, checksum, index } = this.#options;
     if (entry.kind !== recordKind) return undefined;
     const expiresAtMs = expiryOfEncoded(bytes, entry.payloadStart);
     if (!isExpiredBy({ expiresAtMs }, expiryHorizonMs)) return undefined;
-    const stub = stubOf(decodeRecord(payloadOf(entry, bytes)), checksum);
+    const stub = stubOf(decodeRecord(payloadOf(entry, bytes), index.partitioner), checksum);
     return stub && withPayload(bytes.subarray(entry.start, entry.payloadStart), stub.bytes, checksum);
   }
 
@@ -246,7 +246,7 @@ class Compaction {
     const { index, keepsDrops } = this.#options;
     if (entry.kind === recordKind) {
       // Read only the token. Most entries are dead, and decoding them in full would dominate the cost.
-      const token = tokenOfEncoded(bytes, entry.payloadStart, entry.start + entry.length);
+      const token = tokenOfEncoded(bytes, index.partitioner, entry.payloadStart, entry.start + entry.length);
       const space = index.spaceHeld(entry.spaceName);
       if (space === undefined || index.slotAt(space.table(token), token, place) < 0) return undefined;
       if (!space.isOwn && !space.isTree) this.#mayHoldHints = true;
@@ -257,7 +257,7 @@ class Compaction {
     const drop = keepsDrop ? decodeDrop(payloadOf(entry, bytes)) : undefined;
     if (drop === undefined) return undefined;
     this.#dropBytes += entry.length;
-    return tokenOf(drop.key);
+    return index.partitioner.tokenOf(drop.key);
   }
 
   /**
@@ -269,7 +269,7 @@ class Compaction {
     if (entry.kind !== recordKind) return true;
     if (!isEncodedDeleteOrExpiry(bytes, entry.payloadStart)) return false;
     const { index, floors } = this.#options;
-    const record = decodeRecord(payloadOf(entry, bytes));
+    const record = decodeRecord(payloadOf(entry, bytes), index.partitioner);
     const { key, token, version } = record;
     // If this version was evicted from a cache, so were all versions that it superseded.
     if (index.cuts.isGone(record)) return false;

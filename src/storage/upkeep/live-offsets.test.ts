@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { slotEntryOf } from '../../../test/support/storage/slot-entry.ts';
 
 import { crc32 } from '../../core/crc32.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { storageLimits } from '../storage-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -32,7 +33,7 @@ async function fixture(): Promise<Fixture> {
     return segment;
   };
   const segments = [await segmentOf(1), await segmentOf(2), await segmentOf(3)] as const;
-  const reader = new EntryReader({ checksum: crc32, onDamage: () => undefined });
+  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onDamage: () => undefined });
   return { index: new LogIndex({ segments: table, reader, partitions: 4 }), segments };
 }
 

@@ -175,7 +175,18 @@ export class Maintenance {
       const segments = (): readonly Segment[] => index.segments.inOrder().filter(({ end }) => end > 0);
       const { number: checkpointNumber } = checkpointer;
       const { cuts } = index;
-      await copyStore({ disk, path, segments, beforeEnd, checkpointNumber, floors, cuts, checksum });
+      const { name: partitioner } = index.partitioner;
+      await copyStore({
+        disk,
+        path,
+        segments,
+        beforeEnd,
+        checkpointNumber,
+        floors,
+        cuts,
+        checksum,
+        partitioner,
+      });
     });
   }
 

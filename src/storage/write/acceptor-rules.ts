@@ -21,7 +21,7 @@ import {
 import { NackError } from '../../core/record/nack-error.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { baseOf } from '../../core/record/history.ts';
-import type { KeyBytes, TokenKey } from '../../core/record/key-bytes.ts';
+import type { TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { StabilityFloors } from '../floors/stability-floors.ts';
@@ -36,7 +36,7 @@ export interface AcceptorRulesOptions {
   /** Returns the newest version of a key, whether durable or staged. */
   readonly heldOf: (space: KeySpace, key: TokenKey) => HeldVersion | undefined;
   /** Stores a promise for the ballot `dot`. Called when this acceptor rejects a request and the key needs another consensus round. */
-  readonly note: (key: KeyBytes, dot: Dot) => void;
+  readonly note: (key: TokenKey, dot: Dot) => void;
 }
 
 export class AcceptorRules {
@@ -70,7 +70,7 @@ export class AcceptorRules {
     return slot >= 0 && table.isAgreedAt(slot);
   }
 
-  #obey(key: KeyBytes, nack: Nack | undefined): void {
+  #obey(key: TokenKey, nack: Nack | undefined): void {
     if (nack === undefined) return;
     if (nack.needsRound === true) this.#options.note(key, nack.dot);
     throw new NackError(nack.code, nack.dot);

@@ -7,6 +7,7 @@ import { versionName } from '../../core/pages/page-name.ts';
 import { treeName } from '../../core/pages/tree-name.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import { Homes } from '../../core/ring/homes.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { testClock } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
@@ -20,7 +21,7 @@ import { FreeingChanges } from './freeing-changes.ts';
 import type { StagedCommit } from './staging.ts';
 
 test('a full disk leaves no state in memory for new trees that it refused', async () => {
-  const reader = new EntryReader({ checksum: crc32, onDamage: () => undefined });
+  const reader = new EntryReader({ checksum: crc32, partitioner: murmur3, onDamage: () => undefined });
   const index = new LogIndex({ segments: new SegmentTable(), reader, partitions: 4 });
   const commit: StagedCommit = new GroupCommit({
     clock: testClock,

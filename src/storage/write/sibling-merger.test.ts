@@ -12,6 +12,7 @@ import { joinSeen, nothingSeen, seenOne } from '../../core/siblings/seen.ts';
 import { encodeSiblings, siblingsType } from '../../core/siblings/sibling-bytes.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { siblingsOf } from '../../core/siblings/sibling-record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { LogStore } from '../log-store.ts';
 
 const siblings = new SiblingKeys([{ prefix: 'cart/', redis: 'refuse' }]);
@@ -26,7 +27,11 @@ function writeAt(wallMs: number, value: string | undefined, sees: readonly numbe
   const written = { dot: dotAt(0), contentType: '', expiresAtMs: 0, value: encoder.encode(value ?? '') };
   const bytes = encodeSiblings({ siblings: value === undefined ? [] : [written], seen }, true);
   const tombstone = value === undefined;
-  return encodeRecord({ key, dot: dotAt(wallMs), value: bytes, contentType: siblingsType, tombstone }, crc32);
+  return encodeRecord(
+    { key, dot: dotAt(wallMs), value: bytes, contentType: siblingsType, tombstone },
+    crc32,
+    murmur3,
+  );
 }
 
 function dotAt(wallMs: number): {
@@ -61,7 +66,7 @@ async function withStore(body: (store: LogStore, harness: LogStoreHarness) => Pr
 
 test('writes that arrive together are all kept, even after a restart from the log', async () => {
   await withStore(async (store, harness) => {
-    const plain = encodeRecord({ key: encoder.encode('plain'), dot: dotAt(5), value: key }, crc32);
+    const plain = encodeRecord({ key: encoder.encode('plain'), dot: dotAt(5), value: key }, crc32, murmur3);
     const run = runOf([writeAt(1, 'a'), plain, writeAt(2, 'b')], crc32);
     const outcomes = await Promise.all([store.mergeRun(run, 'write'), store.merge(writeAt(3, 'c'))]);
     assert.deepEqual(outcomes, [
@@ -87,7 +92,7 @@ test('a write replaces what its client had read, and a repeated one changes noth
 
 test('an earlier plain value becomes a sibling', async () => {
   await withStore(async (store) => {
-    await store.merge(encodeRecord({ key, dot: dotAt(1), value: encoder.encode('old') }, crc32));
+    await store.merge(encodeRecord({ key, dot: dotAt(1), value: encoder.encode('old') }, crc32, murmur3));
     await store.merge(writeAt(2, 'new'));
     assert.deepEqual(await held(store), ['old', 'new']);
   });
@@ -165,7 +170,7 @@ test('a client that never reads is refused early enough to leave space for repai
 
 function plainAt(wallMs: number, value: string, history?: History): StoredRecord {
   const fields = { key, dot: dotAt(wallMs), value: encoder.encode(value) };
-  return encodeRecord({ ...fields, ...(history === undefined ? {} : { history }) }, crc32);
+  return encodeRecord({ ...fields, ...(history === undefined ? {} : { history }) }, crc32, murmur3);
 }
 
 test('hints from before a key kept siblings are forgotten once delivered, unless they hold further writes', async () => {
@@ -192,7 +197,7 @@ test('a key that begins to keep siblings is no longer bound by earlier consensus
     siblings.follow([]);
     const agreed = plainAt(5, 'agreed', { ancestors: [], isWhole: true, repeats: false });
     await store.mergeRun(runOf([agreed], crc32), 'write');
-    const prepare = encodeRecord({ key, dot: dotAt(90) }, crc32);
+    const prepare = encodeRecord({ key, dot: dotAt(90) }, crc32, murmur3);
     await store.prepare([prepare]);
     siblings.follow([{ prefix: 'cart/', redis: 'refuse' }]);
     const [taken] = await store.mergeRun(runOf([writeAt(20, 'sibling')], crc32), 'write');
@@ -208,6 +213,7 @@ test('an earlier large collection stays whole until a writer has read it', async
     const tree = encodeRecord(
       { ...fields, history: { ancestors: [], isWhole: true, repeats: false } },
       crc32,
+      murmur3,
     );
     await store.mergeRun(runOf([tree], crc32), 'write');
     siblings.follow([{ prefix: 'cart/', redis: 'refuse' }]);

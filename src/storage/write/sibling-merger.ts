@@ -110,7 +110,7 @@ export class SiblingMerger {
     const joined =
       isStubLatest && holdsJust(record, state)
         ? record
-        : recordOf(record.key, state, dotOf(state, found?.version.dot), checksum);
+        : recordOf(record, state, dotOf(state, found?.version.dot), checksum);
     if (path === 'write') this.#checkRoom(joined, state.siblings.length, found);
     return await appender.merge(space, joined, keepsSiblings && path !== 'return' ? 'handoff' : path);
   }
@@ -130,14 +130,14 @@ export class SiblingMerger {
     const state = joinStates(siblingsOf(held), siblingsOf(record), keys.plainUntilMs(record));
     if (holdsJust(held, state)) return { changed: false, held: held.version };
     if (hasTree(state, [held, record])) return await appender.merge(space, this.#asJoined(record));
-    return await appender.merge(space, recordOf(record.key, state, nextDot(held), checksum));
+    return await appender.merge(space, recordOf(record, state, nextDot(held), checksum));
   }
 
   /** Gives a record with siblings the dot of a join result: the same timestamp and counter, with `joinedActor` as the writer. */
   #asJoined(record: StoredRecord): StoredRecord {
     if (!holdsSiblings(record) || record.actor === joinedActor) return record;
     const dot = { wallMs: record.wallMs, counter: record.counter, actor: joinedActor };
-    return recordOf(record.key, siblingsOf(record), dot, this.#options.checksum);
+    return recordOf(record, siblingsOf(record), dot, this.#options.checksum);
   }
 
   /**

@@ -7,6 +7,8 @@ import { test } from 'node:test';
 import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { encodeLedger, ledgerKey } from '../../core/transactions/ledger.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { SystemRandom } from '../../platform/system-random.ts';
@@ -40,13 +42,15 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
     [at(8), 'open'],
   ] as const) {
     for (const key of [bytes(`${name} 1`), bytes(`${name} 2`)]) {
-      const before = encodeRecord({ key, dot: at(5), value: bytes('old') }, zlibChecksum);
-      const after = encodeRecord({ key, dot, value: bytes('new'), history }, zlibChecksum);
-      await store.merge(encodeIntent({ key, dot }, { ledger, before, after }, zlibChecksum));
+      const before = encodeRecord({ key, dot: at(5), value: bytes('old') }, zlibChecksum, murmur3);
+      const after = encodeRecord({ key, dot, value: bytes('new'), history }, zlibChecksum, murmur3);
+      await store.merge(
+        encodeIntent({ key, token: murmurHash(key), dot }, { ledger, before, after }, zlibChecksum),
+      );
     }
   }
   const value = encodeLedger([{ dot: at(7), isCommitted: true, keys: [] }]);
-  await store.merge(encodeRecord({ key: ledger, dot: at(9), value, history }, zlibChecksum));
+  await store.merge(encodeRecord({ key: ledger, dot: at(9), value, history }, zlibChecksum, murmur3));
   await store.close();
   await using records = await openBackup([root], 1);
   const found: string[] = [];

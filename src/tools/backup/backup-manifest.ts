@@ -15,6 +15,8 @@ import * as z from 'zod';
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { parseRecord, recordText } from '../../core/ring/cluster-record-text.ts';
+import type { PartitionerName } from '../../core/ring/partitioner.ts';
+import { partitionerMarkerPath } from '../../storage/node-files/partitioner-marker.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import { checkDiskPath } from '../../ports/disk-path.ts';
@@ -25,7 +27,8 @@ import type { LongTask } from '../long-task.ts';
 export const manifestName = 'backup.json';
 /** This file exists while a backup is in progress, and locks other backups out of the folder. It lists the node folders. */
 const unfinishedName = `${manifestName}.tmp`;
-const format = 1;
+/** Format 2 is written only for `redis-slots`, so that releases that would misread such a backup refuse it. */
+const format = 2;
 
 const fileSchema = z.object({
   /** The path relative to the node's folder, with `/` as the separator. */
@@ -51,6 +54,12 @@ const manifestSchema = z.object({
 export type BackupFile = z.infer<typeof fileSchema>;
 export type NodeBackup = z.infer<typeof nodeSchema>;
 export type BackupManifest = Omit<z.infer<typeof manifestSchema>, 'format' | 'program'>;
+
+/** The partitioner of the backed-up cluster, from the marker in its stores. */
+export function findPartitioner({ nodes }: Pick<BackupManifest, 'nodes'>): PartitionerName {
+  const isMarked = nodes.some(({ files }) => files.some(({ path }) => path === partitionerMarkerPath));
+  return isMarked ? 'redis-slots' : 'murmur3';
+}
 
 /** The members whose stores are not in a backup. */
 export function missingIn({ record, nodes }: Pick<BackupManifest, 'record' | 'nodes'>): readonly NodeId[] {
@@ -99,8 +108,9 @@ export async function dropManifest(folder: string): Promise<void> {
 
 /** Completes a backup by writing its manifest. Resolves once the manifest is durable. */
 export async function writeManifest(folder: string, manifest: BackupManifest): Promise<void> {
+  const partitioner = findPartitioner(manifest);
   const text = JSON.stringify({
-    format,
+    ...(partitioner === 'murmur3' ? { format: 1 } : { format, partitioner }),
     program: `mini-dynamo ${packageVersion()}`,
     ...manifest,
     record: JSON.parse(recordText(manifest.record)) as unknown,

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
@@ -10,9 +11,11 @@ import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { historyAfter } from '../../core/record/history.ts';
-import { encodeRecord } from '../../core/record/record.ts';
+import { decodeRecord, encodeRecord } from '../../core/record/record.ts';
 import { seenOne } from '../../core/siblings/seen.ts';
 import { dotOf, recordOf as siblingRecord } from '../../core/siblings/sibling-record.ts';
+import { murmur3 } from '../../core/ring/partitioner.ts';
+import { murmurHash } from '../../core/ring/token.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { GroupTree } from '../../replica/groups/group-tree.ts';
 import type { KeyChange } from '../../replica/requests/change-request.ts';
@@ -43,6 +46,26 @@ test('keys that the cluster refuses are named, and all others written', async (t
   assert.equal(target.records.get('licence')?.version.expiresAtMs, farMs);
 });
 
+test('a backup names its partitioner, and merges into a cluster with another one', async (t) => {
+  const folder = await temporaryFolder(t);
+  const source = await startStoredNode(t, { id: 'n1', folder, partitioner: 'redis-slots' });
+  const keys = Array.from({ length: 40 }, (_, index) => `key ${index}`);
+  for (const [index, key] of keys.entries()) {
+    const record = decodeRecord(recordOf({ key, value: key }).bytes, source.store.partitioner);
+    await (index % 4 === 0 ? source.store.putHint('n2' as NodeId, record) : source.store.merge(record));
+  }
+  const { backup, manifest } = await backupOf(folder, [source]);
+  assert.match(
+    await readFile(join(backup, 'backup.json'), 'utf8'),
+    /^\{"format":2,"partitioner":"redis-slots"/,
+  );
+
+  const { port, node: target } = await startHarness(t);
+  using client = new RetryingClient({ host: '127.0.0.1', port });
+  await mergeBackup({ folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false });
+  assert.deepEqual([...target.records.keys()].toSorted(), keys.toSorted());
+});
+
 test('the newest version of each key on any node is written, hints included, and an interrupted merge resumes', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = [
@@ -65,7 +88,14 @@ test('the newest version of each key on any node is written, hints included, and
     const dot = { wallMs: 1_000, counter: 0, actor: `${value}.test` };
     const sibling = { dot, contentType: '', expiresAtMs: 0, value: Buffer.from(value) };
     const state = { siblings: [sibling], seen: seenOne(dot) };
-    await store.merge(siblingRecord(Buffer.from('cart/1'), state, dotOf(state, undefined), crc32));
+    await store.merge(
+      siblingRecord(
+        { key: Buffer.from('cart/1'), token: murmurHash(Buffer.from('cart/1')) },
+        state,
+        dotOf(state, undefined),
+        crc32,
+      ),
+    );
   }
   await two.putHint('n3' as NodeId, recordOf({ key: 'hinted', value: 'x' }));
   const many = Array.from({ length: 2_500 }, (_, index) =>
@@ -116,7 +146,14 @@ test('a key with one sibling is restored into a cluster without siblings, also o
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.test' };
   const sibling = { dot, contentType: 'text/x', expiresAtMs: 0, value: Buffer.from('milk') };
   const state = { siblings: [sibling], seen: seenOne(dot) };
-  await source.store.merge(siblingRecord(Buffer.from('cart/1'), state, dotOf(state, undefined), crc32));
+  await source.store.merge(
+    siblingRecord(
+      { key: Buffer.from('cart/1'), token: murmurHash(Buffer.from('cart/1')) },
+      state,
+      dotOf(state, undefined),
+      crc32,
+    ),
+  );
   const { backup, manifest } = await backupOf(folder, [source]);
   for (const overwrites of [false, true]) {
     const { port, node } = await startHarness(t);
@@ -150,7 +187,9 @@ test('the keys of a key group are written one by one, and keys that migrated int
   await source.store.mergeRun(treeRun(group, dot, change), 'write');
   // The tombstone that a migration leaves is a consensus version.
   const moved = { key: Buffer.from('{shop}7'), dot: { ...dot, wallMs: 2_000 }, tombstone: true };
-  await source.store.merge(encodeRecord({ ...moved, history: historyAfter(undefined, false) }, crc32));
+  await source.store.merge(
+    encodeRecord({ ...moved, history: historyAfter(undefined, false) }, crc32, murmur3),
+  );
   // Late writes: a delete that is newer than the group's entry and one that is older, a write that is older than a delete in the group,
   // and a write of the key with the group's name.
   await source.store.putHint('n2' as NodeId, recordOf({ key: '{shop}8', tombstone: true, wallMs: 2_000 }));

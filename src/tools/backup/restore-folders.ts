@@ -10,6 +10,7 @@ import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, st
 import { dirname, join } from 'node:path';
 
 import { foundingVersion, placementOfRecord, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { partitionerMarkerPath } from '../../storage/node-files/partitioner-marker.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
@@ -156,7 +157,7 @@ function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
 
 /**
  * Moves the existing data aside, then moves the staged files into place. The store's log is moved in first, because a store can be rebuilt
- * from its log alone.
+ * from its log alone. Only the partitioner's marker precedes it.
  */
 async function moveIn(dataDirectory: string): Promise<readonly string[]> {
   const former = await storeNames(dataDirectory);
@@ -167,9 +168,8 @@ async function moveIn(dataDirectory: string): Promise<readonly string[]> {
   }
   for (const name of former) await rename(join(dataDirectory, name), join(aside, name));
   const incoming = join(dataDirectory, incomingName);
-  const names = (await readdir(incoming)).toSorted(
-    (left, right) => Number(right === 'log') - Number(left === 'log'),
-  );
+  const priority = (name: string): number => ['log', partitionerMarkerPath].indexOf(name);
+  const names = (await readdir(incoming)).toSorted((left, right) => priority(right) - priority(left));
   for (const name of names) await rename(join(incoming, name), join(dataDirectory, name));
   await syncFolder(dataDirectory);
   return former.length > 0 ? [aside] : [];

@@ -9,6 +9,7 @@ import * as z from 'zod';
 import type { ReadOperation } from '../../../src/sim/clients/history.ts';
 import { crc32 } from '../../../src/core/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import { pageOf } from '../../../src/program/api-client/typed-request.ts';
 import { hasStatus, statusText } from '../../../src/program/api-client/key-client.ts';
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
@@ -159,6 +160,7 @@ async function localRecord(
       tombstone: deleted,
     },
     crc32,
+    murmur3,
   );
 }
 

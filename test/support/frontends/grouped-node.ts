@@ -3,6 +3,7 @@
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { keyBytes } from '../../../src/core/record/key-bytes.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
 import { ofOneKey } from '../../../src/replica/requests/change-request.ts';
 import { deleteFor, readFor, writeFor } from '../../../src/replica/requests/client-request.ts';
@@ -10,6 +11,7 @@ import type { MemoryNode } from './memory-node.ts';
 
 export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi {
   const grouped = new GroupedKeys({
+    partitioner: murmur3,
     records: {
       requests: node.requests,
       changeRecords: (request) => node.changeRecords(request),
@@ -26,9 +28,9 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
   const { requests } = grouped;
   const own: Partial<NodeApi> = {
     requests,
-    get: (request) => new Promise((resolve) => requests.get([readFor(request, resolve)])),
-    put: (request) => new Promise((resolve) => requests.put([writeFor(request, resolve)])),
-    delete: (request) => new Promise((resolve) => requests.put([deleteFor(request, resolve)])),
+    get: (request) => new Promise((resolve) => requests.get([readFor(murmur3, request, resolve)])),
+    put: (request) => new Promise((resolve) => requests.put([writeFor(murmur3, request, resolve)])),
+    delete: (request) => new Promise((resolve) => requests.put([deleteFor(murmur3, request, resolve)])),
     change: (request) => grouped.changeTogether(ofOneKey(request)),
     changeTogether: (request) => grouped.changeTogether(request),
     readTogether: (request) => grouped.readTogether(request),

@@ -7,7 +7,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from '../../../src/core/crc32.ts';
 import { Durations } from '../../../src/core/durations.ts';
-import { compareTokens, tokenOf, type Token } from '../../../src/core/ring/token.ts';
+import { compareTokens, murmurHash, type Token } from '../../../src/core/ring/token.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { CachesApi } from '../../../src/replica/caches/caches-api.ts';
 import type { NodeId } from '../../../src/core/config.ts';
 import { compareDots, type Dot } from '../../../src/core/record/dot.ts';
@@ -275,7 +276,9 @@ export class MemoryNode implements NodeApi {
   confirmLevel = (): undefined => undefined;
 
   /** The key group layer, with no groups configured. */
+  readonly partitioner = murmur3;
   readonly #grouped = new GroupedKeys({
+    partitioner: murmur3,
     records: {
       requests: { get: (reads) => this.requests.get(reads), put: () => {}, flushAfter: () => {} },
       changeRecords: (request) => this.changeRecords(request),
@@ -331,9 +334,9 @@ export class MemoryNode implements NodeApi {
   ): Promise<WriteOutcome> {
     const state = new KeyState({ newest: this.records.get(textOf(key)), floorMs: 0 }, this.wallMs, pages);
     state.apply(change, dot);
-    const { content, pages: added } = state.write(tokenOf(key), dot);
+    const { content, pages: added } = state.write(murmurHash(key), dot);
     for (const { name, bytes } of added) {
-      this.#pages.set(textOf(name), encodeRecord({ key: name, dot, value: bytes }, crc32));
+      this.#pages.set(textOf(name), encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3));
     }
     return this.#store(
       {
@@ -556,7 +559,7 @@ export class MemoryNode implements NodeApi {
   }
 
   async #store(fields: Omit<VersionFields, 'dot'>, dot = this.#mintDot()): Promise<WriteOutcome> {
-    this.#merge(encodeRecord({ ...fields, dot }, crc32));
+    this.#merge(encodeRecord({ ...fields, dot }, crc32, murmur3));
     return { kind: 'stored', dot, acknowledged: 2, required: 2 };
   }
 
@@ -594,7 +597,7 @@ export class MemoryNode implements NodeApi {
       contentType: contentType ?? '',
       expiresAtMs: expiresAtMs ?? 0,
     };
-    return { changed: this.#merge(encodeRecord(fields, crc32)) };
+    return { changed: this.#merge(encodeRecord(fields, crc32, murmur3)) };
   }
 
   #keys(

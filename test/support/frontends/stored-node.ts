@@ -16,6 +16,7 @@ import { openTestStore } from '../storage/log-store-harness-contract.ts';
 import { memoryMembers } from './memory-members.ts';
 import { MemoryNode } from './memory-node.ts';
 import { startHarness } from './test-harness.ts';
+import type { PartitionerName } from '../../../src/core/ring/partitioner.ts';
 
 export interface StoredNode extends InspectedNode {
   readonly store: Store;
@@ -51,15 +52,16 @@ export async function startStoredNode(
     readonly folder: string;
     readonly isRemote?: boolean;
     readonly segmentBytesMax?: number;
+    readonly partitioner?: PartitionerName;
     /** The ids of the cluster's members; n1, n2 and n3 by default. */
     readonly members?: readonly string[];
     /** Overrides the node's backup operations. */
     readonly operator?: Partial<CopiesWithOthers>;
   },
 ): Promise<StoredNode> {
-  const { id, folder, isRemote = false, segmentBytesMax = 4_000 } = options;
+  const { id, folder, isRemote = false, segmentBytesMax = 4_000, partitioner } = options;
   const dataDirectory = join(folder, `data of ${id}`);
-  const store = await openTestStore(new FileDisk({ root: dataDirectory }), { segmentBytesMax });
+  const store = await openTestStore(new FileDisk({ root: dataDirectory }), { segmentBytesMax, partitioner });
   const kept = new StoreCopies(dataDirectory);
   const copies = {
     make: async (copyTo: (path: string) => Promise<void>) => {

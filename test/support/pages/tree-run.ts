@@ -8,6 +8,7 @@ import { encodeTreeValue } from '../../../src/core/pages/tree-value.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type EntryRun } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 
 /** `has` selects, by index, the pages to include. By default, all pages are included. */
 export function treeRun(
@@ -23,10 +24,10 @@ export function treeRun(
     trees.map((tree) => tree.write(added)),
   );
   const history = { ancestors: [], isWhole: true, repeats: false };
-  const root = encodeRecord({ key, dot, value, contentType, history, isTree: true }, crc32);
+  const root = encodeRecord({ key, dot, value, contentType, history, isTree: true }, crc32, murmur3);
   const pages = added.pages.map(({ name, bytes }) => ({
     tree: treeName(root.token, began),
-    record: encodeRecord({ key: name, dot, value: bytes }, crc32),
+    record: encodeRecord({ key: name, dot, value: bytes }, crc32, murmur3),
   }));
   return runOf(
     [root],

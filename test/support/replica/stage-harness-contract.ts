@@ -90,6 +90,7 @@ export function playOnStage(options: StageOptions, story: (stage: Stage) => Prom
           ...ports,
           checksum: crc32,
           partitions: config.partitions,
+          partitioner: config.partitioner,
           durability: { mode: 'always' },
           // Use small sizes, because by default each startup writes several MiB of zeros to preallocate the log.
           segmentBytesMax: 2 ** 20,

@@ -8,9 +8,12 @@ import { ordinaryCluster } from '../../../src/sim/ordinary-cluster.ts';
 import type { SimCluster } from '../../../src/sim/sim-cluster.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { SimulatedRedis, type SimulatedRedisClient } from '../redis/simulated-redis.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
+import type { NodeConfig } from '../../../src/core/config.ts';
 
 export interface CountedOptions {
   readonly nodes: number;
+  readonly config?: Partial<NodeConfig>;
   /** A fixed round-trip time between nodes. By default the delay varies, as on a healthy local network. */
   readonly roundTripMs?: number;
   readonly syncMs?: number;
@@ -55,7 +58,7 @@ export class CountedCluster {
     await this.world.sleep(200_000);
     let count = 0;
     network.beforeSend = (_, frame) => {
-      const message = decodeMessage(frame);
+      const message = decodeMessage(frame, murmur3);
       count += Number(ofClients.has((message.type === 'request' ? message.request : message.reply).kind));
     };
     await action();
@@ -97,13 +100,13 @@ export class CountedCluster {
 }
 
 export async function playCounted(
-  { nodes, roundTripMs, syncMs, isWatched = false }: CountedOptions,
+  { nodes, config, roundTripMs, syncMs, isWatched = false }: CountedOptions,
   story: (counted: CountedCluster) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const cluster = ordinaryCluster(world, {
       nodes,
-      config: isWatched ? { caches: [{ prefix: 'cache:', bytes: 1e6 }] } : {},
+      config: isWatched ? { ...config, caches: [{ prefix: 'cache:', bytes: 1e6 }] } : { ...config },
     });
     assert.ok(await cluster.startAll(60e6));
     await world.sleep(6e6);

@@ -4,6 +4,7 @@ import type { NodeId } from '../../../src/core/config.ts';
 import { crc32 } from '../../../src/core/crc32.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../src/replica/requests/request-outcomes.ts';
 import type { NoAnswer, ReadOperation, WriteOperation } from '../../../src/sim/clients/history.ts';
 import { uniqueValue } from '../../../src/sim/clients/unique-value.ts';
@@ -30,7 +31,7 @@ export function unknown(wallMs: number): WriteOutcome {
 export function found(wallMs: number, value: Uint8Array | number, expiresAtMs = 0): ReadOutcome {
   const bytes = typeof value === 'number' ? uniqueValue(value, 30) : value;
   const record = { key: new TextEncoder().encode('k'), dot: dot(wallMs), value: bytes, expiresAtMs };
-  return { kind: 'found', version: encodeRecord(record, crc32).version, ...counted };
+  return { kind: 'found', version: encodeRecord(record, crc32, murmur3).version, ...counted };
 }
 
 /** Builds the outcome of a read that found no value. If `wallMs` is given, the read found a tombstone with that timestamp. */

@@ -13,7 +13,7 @@ import type { ErrorCode } from '../../../src/core/errors.ts';
 import { crc32 } from '../../../src/core/crc32.ts';
 import { encodeIntent } from '../../../src/core/record/write-intent.ts';
 import { limits } from '../../../src/core/limits.ts';
-import { partitionOf } from '../../../src/core/ring/token.ts';
+import { murmurHash, partitionOf } from '../../../src/core/ring/token.ts';
 import { assertHeld, recordOf } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { MergeResult, Store } from '../../../src/storage/store.ts';
@@ -269,7 +269,7 @@ export function contractOfAgreement(withStore: WithStore): void {
       let store: Store = first;
       const { key, version } = recordOf({ key: 'a', wallMs: 5 });
       const open = encodeIntent(
-        { key, dot: version.dot },
+        { key, token: murmurHash(key), dot: version.dot },
         { ledger: key, before: undefined, after: undefined },
         crc32,
       );
@@ -290,7 +290,7 @@ export function contractOfAgreement(withStore: WithStore): void {
   withStore('a floor removes promises, but not the promise of a write intent', async (store, harness) => {
     const { key, token, version } = recordOf({ key: 'a', wallMs: 5 });
     const step = { ledger: key, before: undefined, after: undefined };
-    await store.merge(encodeIntent({ key, dot: version.dot }, step, crc32));
+    await store.merge(encodeIntent({ key, token: murmurHash(key), dot: version.dot }, step, crc32));
     const other = recordOf({ key: 'b', wallMs: 5 });
     await store.prepare([other]);
     const partitions = [token, other.token].map((each) => partitionOf(each, harness.partitions));

@@ -11,6 +11,7 @@ import { treeName } from '../../../src/core/pages/tree-name.ts';
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type RunPage } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { recordOf } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
@@ -32,7 +33,7 @@ function pageOf(wallMs: number, number: number, of = tree): RunPage {
   const value = new TextEncoder().encode(`page ${number} of ${wallMs} `.repeat(10));
   return {
     tree: of,
-    record: encodeRecord({ key: nameOf(wallMs, number), dot: dotAt(wallMs), value }, crc32),
+    record: encodeRecord({ key: nameOf(wallMs, number), dot: dotAt(wallMs), value }, crc32, murmur3),
   };
 }
 

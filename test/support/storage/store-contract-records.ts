@@ -12,6 +12,7 @@ import type { Dot } from '../../../src/core/record/dot.ts';
 import { historyAfter } from '../../../src/core/record/history.ts';
 import { encodeRecord, type StoredRecord, type VersionDigest } from '../../../src/core/record/record.ts';
 import type { TokenRange } from '../../../src/core/ring/token.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import { emptySum, RunningSum, type VersionSum } from '../../../src/core/tree/version-sum.ts';
 import type { MergeResult, Store, ScanCursor, ScanEntry } from '../../../src/storage/store.ts';
 
@@ -53,6 +54,7 @@ export function recordOf(sketch: RecordSketch): StoredRecord {
           : undefined,
     },
     crc32,
+    murmur3,
   );
 }
 

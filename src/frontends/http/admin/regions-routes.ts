@@ -6,6 +6,7 @@ import { badRequest } from '../../../core/errors.ts';
 import { limits } from '../../../core/limits.ts';
 import { isClusterId } from '../../../core/ring/cluster-id.ts';
 import type { RegionOffer } from '../../../core/ring/regions.ts';
+import { partitionerNames } from '../../../core/ring/partitioner.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { FollowedRegion } from '../../../replica/regions/regions-api.ts';
 import { wholeNumber } from '../checked-input.ts';
@@ -33,6 +34,7 @@ export const offerFields = {
   version: wholeNumber(0),
   level: wholeNumber(1),
   partitions: wholeNumber(1),
+  partitioner: z.enum(partitionerNames).exactOptional(),
   quorum: z.object({ n: wholeNumber(1), r: wholeNumber(1), w: wholeNumber(1) }),
   nodes,
   settings: z.strictObject({

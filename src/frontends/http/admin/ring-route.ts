@@ -4,7 +4,9 @@ import type { Ring } from '../../../client/ring.ts';
 import type { MembersApi, NodeApi } from '../../../replica/node-api.ts';
 import { json, route, type Route } from '../route.ts';
 
-type RingSource = Pick<NodeApi, 'id'> & { readonly members: Pick<MembersApi, 'record' | 'settings'> };
+type RingSource = Pick<NodeApi, 'id' | 'partitioner'> & {
+  readonly members: Pick<MembersApi, 'record' | 'settings'>;
+};
 
 export function ringRoute(node: RingSource): Route {
   return route('GET /ring', 'user', () => json(ringForClients(node)));
@@ -13,7 +15,7 @@ export function ringRoute(node: RingSource): Route {
 /**
  * Builds the body of `GET /ring`. Each worker process of a node is a cluster member, but they share one address and so appear as one entry.
  */
-export function ringForClients({ id, members }: RingSource): Ring {
+export function ringForClients({ id, partitioner, members }: RingSource): Ring {
   const { record, settings } = members;
   const addresses = [...new Set(record.members.map(({ clients }) => clients))];
   const places = new Map(record.members.map((member) => [member.id, addresses.indexOf(member.clients)]));
@@ -23,5 +25,6 @@ export function ringForClients({ id, members }: RingSource): Ring {
     addresses,
     replicas: record.owners.map((owners) => [...new Set(owners.flatMap((owner) => places.get(owner) ?? []))]),
     groups: [...settings.groups],
+    partitioner: partitioner.name,
   };
 }

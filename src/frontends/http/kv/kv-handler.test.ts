@@ -10,6 +10,7 @@ import { crc32 } from '../../../core/crc32.ts';
 import { historyAfter } from '../../../core/record/history.ts';
 import { keyOf } from '../../../core/record/key-bytes.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
 import type { ReadRequest } from '../../../replica/requests/client-request.ts';
 import { encodeValue } from '../../values/key-value.ts';
 import { requestText, startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
@@ -268,7 +269,7 @@ test('an ETag matches until the value changes, however often consensus rewrites 
   const writeAgain = (wallMs: number, repeats: boolean): void => {
     const history = historyAfter(node.records.get('a'), repeats);
     const fields = { key, value: Buffer.from('x'), dot: { wallMs, counter: 0, actor: 'n2.x' }, history };
-    node.records.set('a', encodeRecord(fields, crc32));
+    node.records.set('a', encodeRecord(fields, crc32, murmur3));
   };
   writeAgain(1, false);
   const shown: string[] = [];

@@ -18,7 +18,7 @@
 import { holdsSiblings } from '../../../core/siblings/sibling-record.ts';
 import { badRequest } from '../../../core/errors.ts';
 import { isValueOf } from '../../../core/record/history.ts';
-import { tokenOf, type Token } from '../../../core/ring/token.ts';
+import type { Token } from '../../../core/ring/token.ts';
 import type { Version } from '../../../core/record/record.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { meteredRead, ReadMeter } from '../../memory/metered-read.ts';
@@ -284,7 +284,7 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
     this.options = request;
     this.source = request.key;
     this.keyLength = request.key.length;
-    this.token = reply.token = tokenOf(request.key);
+    this.token = reply.token = store.node.partitioner.tokenOf(request.key);
     this.client = reply;
     this.span = reply.span;
     this.value = request.value;

@@ -1,7 +1,8 @@
 /** Records failed and slow key requests when their replies are sent. Also records which client wrote each key. */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import { tokenOf, type Token } from '../../../core/ring/token.ts';
+import type { Token } from '../../../core/ring/token.ts';
+import type { Partitioner } from '../../../core/ring/partitioner.ts';
 import type { User } from '../../access/users.ts';
 import type { KeyActivity } from '../../recent/key-activity.ts';
 import {
@@ -30,10 +31,15 @@ const shownOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|
 export class NotedReplies {
   readonly #recent: RecentRequests;
   readonly #activity: KeyActivity;
+  readonly #partitioner: Partitioner;
   /** Client names, keyed by the request's headers object. A connection reuses that object between requests. */
   readonly #names = new WeakMap<IncomingHttpHeaders, string>();
 
-  constructor({ recent, activity }: { readonly recent: RecentRequests; readonly activity: KeyActivity }) {
+  constructor(
+    { recent, activity }: { readonly recent: RecentRequests; readonly activity: KeyActivity },
+    partitioner: Partitioner,
+  ) {
+    this.#partitioner = partitioner;
     this.#recent = recent;
     this.#activity = activity;
   }
@@ -57,7 +63,7 @@ export class NotedReplies {
     const { token, url, method = '' } = request;
     const { isWatching } = this.#activity;
     const key = token === undefined || isWatching ? keyOfUrl(url) : undefined;
-    const written = token ?? (key && tokenOf(key));
+    const written = token ?? (key && this.#partitioner.tokenOf(key));
     if (written === undefined) return;
     const client = this.#nameOf(request);
     this.#activity.noteWriter(written, client);

@@ -14,6 +14,7 @@ import { crc32 } from '../../../core/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import { nothingSeen } from '../../../core/siblings/seen.ts';
 import { encodeSiblings, siblingsType } from '../../../core/siblings/sibling-bytes.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
 
 const siblings = [{ prefix: 'cart/', redis: 'refuse' }] as const;
 const path = '/kv/cart/1';
@@ -202,7 +203,7 @@ test("a client that read the key's earlier plain value replaces it by its ETag",
   assert.ok(dot !== undefined);
   node.records.set(
     'cart/1',
-    encodeRecord({ key: Buffer.from('cart/1'), dot, value: Buffer.from('old') }, crc32),
+    encodeRecord({ key: Buffer.from('cart/1'), dot, value: Buffer.from('old') }, crc32, murmur3),
   );
   assert.equal(String((await request('GET', path)).body), 'old');
   const written = await request('PUT', path, { body: 'new', headers: { 'X-Causal-Context': etag } });

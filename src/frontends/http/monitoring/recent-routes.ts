@@ -6,7 +6,6 @@
 
 import type * as z from 'zod';
 import { badRequest, StoreError } from '../../../core/errors.ts';
-import { tokenOf } from '../../../core/ring/token.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { RequestMemory } from '../../recent/request-memory.ts';
 import { checkKeyLength, decodeBase64, encodeBase64 } from '../../values/json-key.ts';
@@ -61,7 +60,7 @@ export function recentRoutes({ node, memory, others }: RecentOptions): readonly 
         throw new StoreError('PERMISSION_DENIED', `${user.name} may not read this key`);
       const { window = 'none', name = remoteAddress, changed = '' } = textsOf(fields);
       const viewer = { window, name: user?.name ?? name, hasChanged: changed === 'yes' };
-      const own = activityPage(node.id, memory, key, viewer);
+      const own = activityPage(node, memory, key, viewer);
       if (isOfNode(fields.of)) return json(own);
       const asked = new URLSearchParams({
         of: 'node',
@@ -87,13 +86,13 @@ export function recentRoutes({ node, memory, others }: RecentOptions): readonly 
 }
 
 function activityPage(
-  node: string,
+  { id: node, partitioner }: Pick<NodeApi, 'id' | 'partitioner'>,
   { activity }: RequestMemory,
   key: Uint8Array,
   viewer: Parameters<RequestMemory['activity']['look']>[1],
 ): ActivityPage {
   const { changes, viewers } = activity.look(key, viewer);
-  const writer = activity.writerOf(tokenOf(key));
+  const writer = activity.writerOf(partitioner.tokenOf(key));
   return {
     writer: writer === undefined ? null : { node, at: writer.atMs, client: writer.client, request: '' },
     changes: changes.map(({ client, atMs, words }) => ({ node, at: atMs, client, request: words.join(' ') })),

@@ -224,6 +224,7 @@ function ringJson(node: NodeApi, key: Uint8Array | undefined): Record<string, un
   return {
     epoch,
     partitions,
+    partitioner: node.partitioner.name,
     quorum,
     founding: node.members.record.founding,
     cluster_id: node.members.record.id ?? null,

@@ -37,6 +37,7 @@ import {
   loadSchema,
   peersSchema,
 } from '../monitoring/status-summary.ts';
+import { partitionerNames } from '../../../core/ring/partitioner.ts';
 
 /** A measure of replication lag; null until the region has reported it. */
 const figure = z.number().nullable();
@@ -73,6 +74,7 @@ export const answerTable = {
     addresses: z.array(z.string()),
     replicas: z.array(z.array(z.number())),
     groups: z.array(z.string()),
+    partitioner: z.enum(partitionerNames).default('murmur3'),
   }),
   'GET /keys': keysSchema,
   'GET /keys/tree': treeSchema,

@@ -18,7 +18,8 @@
 
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Database } from '../database.ts';
-import { slotOf, slotRanges, type ClusterMember } from './cluster-slots.ts';
+import { slotRanges, type ClusterMember } from './cluster-slots.ts';
+import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 
 /** Whether a slot belongs to the share of this node. */
 export type Share = (slot: number) => boolean;
@@ -36,13 +37,26 @@ interface Seen {
 type News =
   /**
    * Announces the list of live nodes (`up`) that the client has received. An empty list means that the client has disconnected. `opens` is
-   * the number of connections that the client is expected to open to each node.
+   * the number of connections that the client is expected to open to each node. If the partitions follow the slots, `primaries` has
+   * each partition's node as an index into `up`. The receiver cannot derive it, since the client may keep its topology across a rebalance.
    */
-  | { readonly client: string; readonly up: readonly string[]; readonly opens?: number }
+  | {
+      readonly client: string;
+      readonly up: readonly string[];
+      readonly opens?: number;
+      readonly primaries?: readonly number[] | undefined;
+    }
   /** Asks whether the client still has a connection to any node. */
   | { readonly client: string; readonly up?: undefined }
   /** Asks whether the client is sending the same query to another node. */
   | Question;
+
+/** What this node must know of a topology that a client has received. */
+interface Topology {
+  /** Equal for topologies that give this node the same share. */
+  readonly key: string;
+  readonly share: Share;
+}
 
 interface Question {
   readonly client: string;
@@ -98,8 +112,8 @@ interface Expected {
 
 export class ClusterClients {
   readonly #server: Server;
-  /** The topologies (lists of live nodes) that each client has received, by client name; the latest is last. */
-  readonly #told = new Map<string, readonly (readonly string[])[]>();
+  /** The topologies that each client has received, by client name; the latest is last. */
+  readonly #told = new Map<string, readonly Topology[]>();
   readonly #seen = new WeakMap<Connection, Seen>();
   /** The queries that clients have just sent to this node. */
   readonly #questions = new Set<Question>();
@@ -113,13 +127,22 @@ export class ClusterClients {
   }
 
   /**
-   * Announces to all nodes that a client is about to receive this list of live nodes. Resolves once the announcement has been delivered.
+   * Announces to all nodes that a client is about to receive this topology. Resolves once the announcement has been delivered.
    */
-  async tell(session: Connection, up: readonly ClusterMember[]): Promise<void> {
+  async tell(
+    session: Connection,
+    up: readonly ClusterMember[],
+    primaries?: readonly ClusterMember[],
+  ): Promise<void> {
     const seen = this.#seenOf(session);
     const opens = seen.hasAsked || seen.isIn ? 0 : (connectionsAtNode[session.libraryName] ?? 1);
     seen.hasAsked = true;
-    await this.#publish({ client: session.clientName, up: up.map(nameOf), opens });
+    await this.#publish({
+      client: session.clientName,
+      up: up.map(nameOf),
+      opens,
+      primaries: primaries?.map((node) => up.indexOf(node)),
+    });
   }
 
   /** Records the slot of a key that a connection has sent. Returns whether more keys should be sampled. */
@@ -148,11 +171,10 @@ export class ClusterClients {
    */
   shareOf(session: Connection): Share | undefined {
     const told = this.#told.get(session.clientName);
-    const up = told?.at(-1);
     // Redis Cluster supports only database 0.
-    if (told === undefined || up === undefined || session.server.database.index !== 0) return undefined;
+    if (told === undefined || session.server.database.index !== 0) return undefined;
     const seen = this.#seenOf(session);
-    const isOwn = told.map((list) => this.#shareIn(list));
+    const isOwn = told.map(({ share }) => share);
     const isRight = ({ slots }: Seen): boolean => slots.every((slot) => isOwn.some((share) => share(slot)));
     const isProven = (of: Seen): boolean => (of.isIn || of.slots.length >= keysSeen) && isRight(of);
     const { libraryName, clientName, connectedAtMs } = session;
@@ -211,8 +233,10 @@ export class ClusterClients {
     const told = this.#told.get(client) ?? [];
     this.#told.delete(client);
     if (up.length > 0) {
-      const others = told.filter((list) => list.join() !== up.join());
-      this.#told.set(client, [...others.slice(1 - listsKept), up]);
+      const topology =
+        news.primaries === undefined ? this.#equalShares(up) : this.#partitionShares(up, news.primaries);
+      const others = told.filter(({ key }) => key !== topology.key);
+      this.#told.set(client, [...others.slice(1 - listsKept), topology]);
     }
     const [oldest = ''] = this.#told.keys();
     if (this.#told.size > clientsKept) this.#told.delete(oldest);
@@ -242,12 +266,21 @@ export class ClusterClients {
     return seen;
   }
 
-  #shareIn(up: readonly string[]): Share {
+  #equalShares(up: readonly string[]): Topology {
     const { members, node } = this.#server;
     const ranges = slotRanges(members, (member) => up.includes(nameOf(member))).filter((range) =>
       range.node.ids.includes(node.id),
     );
-    return (slot) => ranges.some(({ from, to }) => from <= slot && slot <= to);
+    return { key: up.join(), share: (slot) => ranges.some(({ from, to }) => from <= slot && slot <= to) };
+  }
+
+  #partitionShares(up: readonly string[], primaries: readonly number[]): Topology {
+    const { members, node } = this.#server;
+    const self = members.find(({ ids }) => ids.includes(node.id));
+    const ownIndex = self === undefined ? -1 : up.indexOf(nameOf(self));
+    const isLocal = primaries.map((index) => Number(index === ownIndex)).join('');
+    const slotsPerPartition = slotCount / isLocal.length;
+    return { key: isLocal, share: (slot) => isLocal[Math.floor(slot / slotsPerPartition)] === '1' };
   }
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { readsAsDeleted } from '../../../core/record/record.ts';
+import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command.ts';
 import { quotedOf, type Words } from '../command-words.ts';
@@ -20,7 +21,13 @@ import {
   type Reply,
 } from '../reply.ts';
 import type { Session } from '../session.ts';
-import { slotCount, slotOf, slotRanges, type ClusterMember, type SlotRange } from './cluster-slots.ts';
+import {
+  choosePrimaries,
+  partitionRanges,
+  slotRanges,
+  type ClusterMember,
+  type SlotRange,
+} from './cluster-slots.ts';
 import { clusterIdOf, idOf, reachable } from './member-address.ts';
 import { bySubcommand } from '../subcommands.ts';
 
@@ -88,9 +95,9 @@ const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syn
 
 /** Returns the topology for a cluster-mode client. First tells all nodes which topology this client is about to receive. */
 async function toldView(session: Session): Promise<ClusterView> {
-  const up = new ClusterView(session).nodes.filter(({ isUp }) => isUp);
-  await session.server.clusterClients.tell(session, up);
-  return new ClusterView(session);
+  const view = new ClusterView(session);
+  await session.server.clusterClients.tell(session, view.liveNodes, view.primaries);
+  return view;
 }
 
 interface NodeView extends ClusterMember {
@@ -103,6 +110,9 @@ interface NodeView extends ClusterMember {
 /** The cluster as this node sees it now. */
 class ClusterView {
   readonly nodes: readonly NodeView[];
+  readonly liveNodes: readonly ClusterMember[];
+  /** The node of each partition; undefined unless the partitions follow the slots. */
+  readonly primaries: readonly ClusterMember[] | undefined;
   readonly slots: readonly SlotRange<ClusterMember>[];
 
   constructor(session: Session) {
@@ -110,7 +120,12 @@ class ClusterView {
     const up = new Set<string>([node.id, ...node.peers().flatMap((peer) => (peer.up ? [peer.id] : []))]);
     const isUp = ({ ids }: ClusterMember): boolean => ids.some((id) => up.has(id));
     const members = server.members.map((member) => reachable(member, session));
-    this.slots = slotRanges(members, isUp);
+    this.liveNodes = members.filter(isUp);
+    this.primaries =
+      node.partitioner.name === 'redis-slots' && this.liveNodes.length > 0
+        ? choosePrimaries(node.members.record.owners, this.liveNodes, (id) => up.has(id))
+        : undefined;
+    this.slots = this.primaries === undefined ? slotRanges(members, isUp) : partitionRanges(this.primaries);
     this.nodes = members.map((member) => ({
       ...member,
       id: idOf(member),

@@ -1,19 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { slotCount, slotOf, slotRanges } from './cluster-slots.ts';
-
-test('keys hash to the same slots as in Redis Cluster', () => {
-  const slots = {
-    123456789: 12_739,
-    foo: 12_182,
-    '{foo}bar': 12_182,
-    'x{foo}{bar}': 12_182,
-    'foo{}{bar}': 8_363,
-    'foo{{bar}}zap': 4_015,
-    '{foo': 13_308,
-  };
-  for (const [key, slot] of Object.entries(slots)) assert.equal(slotOf(Buffer.from(key)), slot, key);
-});
+import { slotRanges } from './cluster-slots.ts';
+import { slotCount } from '../../../core/ring/partitioner.ts';
 
 test('every slot belongs to one live node, and a node keeps its slots when other nodes fail', () => {
   const nodes = Array.from({ length: 7 }, (_, index) => index);

@@ -1,11 +1,13 @@
 /**
  * The hash slots of Redis Cluster. Cluster-mode clients use them to choose a node for each key.
  *
- * In this store, any node serves any key, so slots only spread the load. Each node has a fixed share of the slots. If a node is down, its
- * share is divided among the live nodes. No other slots move.
+ * In this store, any node serves any key, so slots only decide where a request arrives. With the partitioner `redis-slots`, a partition's
+ * slots go to its first live replica. Otherwise each node has a fixed share of the slots, and the share of a node that is down is divided
+ * among the live nodes. In both cases, a failure moves no other slots.
  */
 
-export const slotCount = 16_384;
+import { slotCount } from '../../../core/ring/partitioner.ts';
+import { outOfRange } from '../../../core/errors.ts';
 
 /** A node and its client address. `ids` has the id of each of the node's workers, which all share that address. */
 export interface ClusterMember {
@@ -34,6 +36,33 @@ export function slotRanges<Node>(
   });
 }
 
+/**
+ * Chooses a node for each partition: that of its first live replica. If all its replicas are down, any live node is chosen, because clients
+ * reject a topology with gaps. `liveNodes` must not be empty.
+ */
+export function choosePrimaries(
+  replicasByPartition: readonly (readonly string[])[],
+  liveNodes: readonly ClusterMember[],
+  isUp: (id: string) => boolean,
+): readonly ClusterMember[] {
+  const nodeById = new Map(liveNodes.flatMap((node) => node.ids.map((id) => [id, node] as const)));
+  return replicasByPartition.map((replicas, partition) => {
+    const [first] = replicas.filter(isUp).flatMap((id) => nodeById.get(id) ?? []);
+    return first ?? liveNodes[partition % liveNodes.length] ?? outOfRange();
+  });
+}
+
+/** The slot ranges of the partitions, in order. Adjacent partitions with the same node form one range. */
+export function partitionRanges<Node>(primaries: readonly Node[]): readonly SlotRange<Node>[] {
+  const ranges: SlotRange<Node>[] = [];
+  for (const [partition, node] of primaries.entries()) {
+    const previous = ranges.at(-1)?.node === node ? ranges.pop() : undefined;
+    const from = previous?.from ?? shareStart(partition, primaries.length);
+    ranges.push({ from, to: shareStart(partition + 1, primaries.length) - 1, node });
+  }
+  return ranges;
+}
+
 function shareStart(index: number, count: number): number {
   return Math.floor((index * slotCount) / count);
 }
@@ -46,20 +75,4 @@ function divided<Node>(
   return nodes
     .map((node, index) => ({ from: startOf(index), to: startOf(index + 1) - 1, node }))
     .filter((range) => range.from <= range.to);
-}
-
-/** The slot of a key, derived from the checksum of the key or of its hash tag (`user` in `{user}:name`). */
-export function slotOf(key: Uint8Array): number {
-  const open = key.indexOf(0x7b);
-  const close = open < 0 ? -1 : key.indexOf(0x7d, open + 1);
-  const hashed = close > open + 1 ? key.subarray(open + 1, close) : key;
-  let checksum = 0;
-  // CRC-16/XMODEM.
-  for (const byte of hashed) {
-    checksum ^= byte << 8;
-    for (let bit = 0; bit < 8; bit++) {
-      checksum = ((checksum << 1) ^ ((checksum & 0x8000) === 0 ? 0 : 0x1021)) & 0xffff;
-    }
-  }
-  return checksum % slotCount;
 }

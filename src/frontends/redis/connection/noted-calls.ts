@@ -1,6 +1,6 @@
 /** Records commands for diagnostics: failed and slow commands, and which client changed which key. */
 
-import { tokenOf, type Token } from '../../../core/ring/token.ts';
+import type { Token } from '../../../core/ring/token.ts';
 import { keysOf, type Call } from '../command.ts';
 import type { ErrorReply, Reply } from '../reply.ts';
 import {
@@ -78,7 +78,7 @@ export function noteChange(session: Session, call: Call): void {
   const keys = keysOf(command, words);
   for (const name of keys) {
     const key = session.storedKeyOf(name);
-    activity.noteWriter(tokenOf(key), session.label);
+    activity.noteWriter(session.node.partitioner.tokenOf(key), session.label);
     if (!activity.isWatching) continue;
     activity.noteChange(key, session.label, () => {
       const [first = '', ...others] = shownWordsOf(call, shown).map((word) => String(withoutTokens(word)));

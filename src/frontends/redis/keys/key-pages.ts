@@ -3,6 +3,7 @@
 import { literalStartOf, matchesGlob } from '../../../core/glob.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { Token } from '../../../core/ring/token.ts';
+import { slotOf } from '../../../core/ring/partitioner.ts';
 import type {
   KeyEntry,
   ScanOutcome,
@@ -11,7 +12,6 @@ import type {
 } from '../../../replica/requests/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { nextSlice } from '../../time-slices.ts';
-import { slotOf } from '../cluster/cluster-slots.ts';
 import { nameIn, storedKeyOf } from '../database.ts';
 import type { KeyListing, KeyQuery } from '../key-cell.ts';
 import { CommandError } from '../reply.ts';

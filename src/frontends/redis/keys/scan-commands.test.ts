@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareTokens, tokenOf, type Token } from '../../../core/ring/token.ts';
+import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
 import { startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
 
@@ -66,10 +66,10 @@ test('keys at the same cursor position come in one page, and the scan continues 
   await harness.ask('MSET', 'a', '1', 'b', '2', 'c', '3', 'd', '4');
   const { records } = harness.node;
   const placed = ['a', 'b', 'c', 'd'].toSorted((left, right) =>
-    compareTokens(tokenOf(Buffer.from(left)), tokenOf(Buffer.from(right))),
+    compareTokens(murmurHash(Buffer.from(left)), murmurHash(Buffer.from(right))),
   );
   // All pages of the node but the last end at a token with the same cursor position as the requested one.
-  const from = tokenOfCursor(cursorOf(tokenOf(Buffer.from(placed[1] ?? ''))));
+  const from = tokenOfCursor(cursorOf(murmurHash(Buffer.from(placed[1] ?? ''))));
   const pages = [placed.slice(1, 2), placed.slice(2, 3), placed.slice(3)];
   harness.node.scanning = () => {
     const entries = (pages.shift() ?? []).flatMap((name) => {

@@ -15,7 +15,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { clientLimits } from '../../client-limits.ts';
 import { scanReadable } from '../../readable-keys.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
-import { compareTokens, tokenOf } from '../../../core/ring/token.ts';
+import { compareTokens } from '../../../core/ring/token.ts';
 import { placeOfEntry } from '../../../replica/groups/group-scan.ts';
 import type { KeyEntry, ScanPlace, ScanRequest } from '../../../replica/requests/request-outcomes.ts';
 import type { Command } from '../command.ts';
@@ -143,7 +143,7 @@ function listedInGroup(
     const key = nameIn(server.database, stored);
     return key === undefined || (pattern !== undefined && !matchesGlob(pattern, key)) ? [] : [key];
   });
-  const next = last && { ...tokenOf(name), behind: last };
+  const next = last && { ...server.node.partitioner.tokenOf(name), behind: last };
   return { keys: found, cursor: server.scanPlaces.cursorOf(next) };
 }
 
@@ -198,7 +198,10 @@ async function pageOfLiving(
   if (next?.behind !== undefined || next === undefined) return { entries, next };
   // Keys at the same position as the next cursor belong to the next page.
   const end = tokenOfCursor(cursorOf(next));
-  return { entries: entries.filter((entry) => compareTokens(placeOfEntry(entry), end) < 0), next };
+  return {
+    entries: entries.filter((entry) => compareTokens(placeOfEntry(entry, session.node.partitioner), end) < 0),
+    next,
+  };
 }
 
 function scanOptionsOf(words: Words): ScanOptions {

@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { crc32 } from '../../../core/crc32.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
+import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { ReplyEncoder } from './reply-encoder.ts';
 import {
   arrayReply,
@@ -58,7 +59,7 @@ test('the value of a record is encoded straight from its buffer, at any size', (
   let expected = '';
   for (const length of [0, 1, 2, 3, 4, 5, 99, 100, 255, 256, 257, 5_000]) {
     const value = Uint8Array.from({ length }, (_, index) => index + length);
-    const record = encodeRecord({ key: Buffer.from('key'), value, dot }, crc32);
+    const record = encodeRecord({ key: Buffer.from('key'), value, dot }, crc32, murmur3);
     const found = { kind: 'found', version: record.version, answered: 2, required: 2 } as const;
     for (const reply of [found, { ...found, record }]) {
       assert.equal(replyBytesOf(reply), length);

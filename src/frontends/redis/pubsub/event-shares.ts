@@ -10,10 +10,11 @@
  */
 
 import { literalStartOf } from '../../../core/glob.ts';
+import { slotOf } from '../../../core/ring/partitioner.ts';
 import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { ClusterClients, Connection } from '../cluster/cluster-clients.ts';
-import { slotOf, slotRanges, type ClusterMember } from '../cluster/cluster-slots.ts';
+import { slotRanges, type ClusterMember } from '../cluster/cluster-slots.ts';
 
 /** A subscription that may receive keyspace notifications. */
 interface Listening {
