@@ -1,26 +1,12 @@
 /** Lines of the store that keep what was acknowledged, and refuse what is damaged. */
 
 import type { Mutation } from './mutation.ts';
+import { partitionerMutations } from './partitioner-mutations.ts';
 import { uptimeMutations } from './uptime-mutations.ts';
 
 export const storageMutations: readonly Mutation[] = [
   ...uptimeMutations,
-  {
-    name: 'store-refuses-another-partitioner',
-    guarantee: 'a store is never opened with tokens other than those it was written with',
-    file: 'src/storage/node-files/partitioner-marker.ts',
-    find: 'if (stored === undefined || stored === configured) return undefined;',
-    replace: 'if (stored === undefined || stored !== undefined) return undefined;',
-    tests: ['src/storage/partitioners.test.ts'],
-  },
-  {
-    name: 'hints-of-one-slot-have-their-own-table',
-    guarantee: 'keys that share a hash slot do not make the index quadratic',
-    file: 'src/storage/index/log-index.ts',
-    find: "this.partitioner.name === 'redis-slots' ? options.partitions : 1",
-    replace: '1',
-    tests: ['src/storage/partitioners.test.ts'],
-  },
+  ...partitionerMutations,
   {
     name: 'sync-before-acknowledge',
     guarantee: 'a write is synced before it is acknowledged',
