@@ -154,31 +154,59 @@ test('a transaction is aborted if its script cannot be looked up, or if its serv
     assert.deepEqual(await transact(client, ...increments), [1, 2]);
   }));
 
-test('an update whose pages could not be fetched in its first round is retried, and shows no internal error', async () => {
-  let arePagesAway = false;
+/** Runs `play` with a long list that n1 does not store. While `pages.areUnavailable` is set, no replica serves its pages. */
+function withRemoteList(
+  play: (stage: Stage, key: string, pages: { areUnavailable: boolean }) => Promise<void>,
+): Promise<unknown> {
+  const pages = { areUnavailable: false };
   const aroundStore = (store: Store): Store => {
     const get = store.pages.get.bind(store.pages);
-    store.pages.get = (tree, name) => (arePagesAway ? undefined : get(tree, name));
+    store.pages.get = (tree, name) => (pages.areUnavailable ? undefined : get(tree, name));
     return store;
   };
-  await playOnStage({ nodes: 5, pageLimits: shortPages, aroundStore }, async (stage) => {
-    const connect = clientsOf(stage);
+  return playOnStage({ nodes: 5, pageLimits: shortPages, aroundStore }, async (stage) => {
     const key = nameWith(
       stage,
       (at) => `list${at}`,
       (owners) => !owners.includes('n1'),
     );
     const elements = Array.from({ length: 2_000 }, (_, at) => `element${at}`).join(' ');
-    await connect(2).ask(`RPUSH ${key} ${elements}`);
-    arePagesAway = true;
-    const pushing = connect(1).ask(`RPUSH ${key} last`);
-    await stage.cluster.waitUntil(
-      () => stage.world.sometimes.read('agreement.pages-missed') > 0,
-      second,
-      100,
-    );
-    arePagesAway = false;
+    await clientsOf(stage)(2).ask(`RPUSH ${key} ${elements}`);
+    await play(stage, key, pages);
+  });
+}
+
+async function waitForMissedPages({ cluster, world }: Stage): Promise<void> {
+  assert.ok(await cluster.waitUntil(() => world.sometimes.read('agreement.pages-missed') > 0, second, 100));
+}
+
+test('an update whose pages could not be fetched in its first round is retried, and shows no internal error', async () => {
+  await withRemoteList(async (stage, key, pages) => {
+    pages.areUnavailable = true;
+    const pushing = clientsOf(stage)(1).ask(`RPUSH ${key} last`);
+    await waitForMissedPages(stage);
+    pages.areUnavailable = false;
     assert.equal(await pushing, 2_001);
+  });
+});
+
+test('an update can fetch pages of the value that an earlier update of its batch computed in a failed round', async () => {
+  await withRemoteList(async (stage, key, pages) => {
+    const connect = clientsOf(stage);
+    // n1 now has the pages at the head of the list. So the push succeeds in the first round, and later rounds reuse its result.
+    await connect(1).ask(`LPUSH ${key} second`);
+    pages.areUnavailable = true;
+    const replies = Promise.all([
+      transact(connect(1), `LPUSH ${key} first`, `LLEN ${key}`),
+      transact(connect(1), `LINDEX ${key} 1002`, `LSET ${key} 1002 middle`),
+    ]);
+    await waitForMissedPages(stage);
+    pages.areUnavailable = false;
+    assert.deepEqual(await replies, [
+      [2_002, 2_002],
+      ['element1000', 'OK'],
+    ]);
+    assert.equal(await connect(2).ask(`LINDEX ${key} 1002`), 'middle');
   });
 });
 
