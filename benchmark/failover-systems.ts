@@ -4,7 +4,6 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { findProgram } from '../scripts/test-environment.mjs';
-import { heapFlags } from '../src/program/program-process.ts';
 import { redisProgram } from './redis-process.ts';
 
 export const faults = ['killed', 'frozen', 'cut off'] as const;
@@ -44,7 +43,7 @@ const store: System = {
     const nodes = hosts.map((each, index) => ({ id: `n${index + 1}`, addr: `${each}:${serverPort}` }));
     writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ ...shipped, nodes }));
     const options = ['--id', `n${hosts.indexOf(host) + 1}`, '--config', 'nodes.json', '--data-dir', 'data'];
-    return [[process.execPath, ...heapFlags, join(repository, 'src', 'cli', 'main.ts'), 'serve', ...options]];
+    return [[process.execPath, join(repository, 'src', 'cli', 'main.ts'), 'serve', ...options]];
   },
   isReplicated: (info) => info.includes('peers_up:2'),
 };

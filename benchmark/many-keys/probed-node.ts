@@ -9,7 +9,8 @@ import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { childEnvironment } from '../../src/program/compile-cache.ts';
-import { heapFlags, mainPath } from '../../src/program/program-process.ts';
+import { mainPath } from '../../src/program/program-process.ts';
+import { chooseHeapOptions } from '../../src/program/semi-space.ts';
 import { textOf } from '../server-process.ts';
 import type { ProbeReport } from './node-probe.ts';
 
@@ -24,10 +25,14 @@ export class ProbedNode {
     const probe = ['--import', join(import.meta.dirname, 'node-probe.ts')];
     const serve = ['serve', '--id', 'n1', '-c', join(folder, 'nodes.json'), '-d', join(folder, 'n1')];
     this.url = new URL(`http://127.0.0.1:${port}`);
-    this.#child = spawn(process.execPath, [...heapFlags, ...nodeFlags, ...probe, mainPath(), ...serve], {
-      env: childEnvironment(),
-      stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
-    });
+    this.#child = spawn(
+      process.execPath,
+      [...chooseHeapOptions(1).flags, ...nodeFlags, ...probe, mainPath(), ...serve],
+      {
+        env: childEnvironment(),
+        stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
+      },
+    );
     this.#reports = createInterface(this.#child.stdio[3] as Readable)[Symbol.asyncIterator]();
     process.once('exit', () => this.#child.kill('SIGKILL'));
   }

@@ -10,6 +10,7 @@ import { CommanderError } from 'commander';
 import { exitCodeOf, exitCodes } from '../program/command-failure.ts';
 import { translateGoFlags } from '../server/go-demo-flags.ts';
 import { createProgram } from './commands/program.ts';
+import { execWithHeapOptions } from '../program/semi-space.ts';
 import { describeError, reasonOf } from '../program/system-error.ts';
 import { outliveOutput, remark } from '../program/terminal.ts';
 
@@ -24,6 +25,7 @@ if (exitCode !== exitCodes.ok) process.exitCode = exitCode;
 async function run(commandLine: readonly string[]): Promise<number> {
   try {
     const translated = translateGoFlags(commandLine);
+    if (translated[0] === 'serve') execWithHeapOptions();
     const program = await createProgram(translated[0]);
     await program.parseAsync(translated, { from: 'user' });
     return exitCodes.ok;

@@ -4,8 +4,8 @@ import { extname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 
 /**
- * Keeps V8's young generation small. This saves 35 MiB on a busy node with a million keys. Throughput is unaffected, because the node's
- * long-lived data is outside the JavaScript heap.
+ * Small, fixed semi-spaces for programs that measure a node's memory: they reach their full size at once, so their growth is not counted.
+ * Other nodes size theirs from their memory (`semi-space.ts`).
  */
 export const heapFlags: readonly string[] = ['--max-semi-space-size=8'];
 

@@ -10,7 +10,9 @@
 import { fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
 
-import { heapFlags, mainPath } from '../program/program-process.ts';
+import { workerCountVariable } from '../frontends/memory/process-memory.ts';
+import { mainPath } from '../program/program-process.ts';
+import { chooseHeapOptions } from '../program/semi-space.ts';
 import { UsageFailure } from '../program/command-failure.ts';
 import { childEnvironment } from '../program/compile-cache.ts';
 import type { WorkerEvents, WorkerProcess } from './worker-supervisor.ts';
@@ -42,9 +44,10 @@ export function launchWorker(
   events: WorkerEvents,
   { env = {}, detached = false, onLine, log }: LaunchOptions = {},
 ): WorkerProcess {
+  const heap = chooseHeapOptions(Number(env[workerCountVariable] ?? 1));
   const child = fork(mainPath(), commandLine, {
-    execArgv: [...heapFlags],
-    env: { ...childEnvironment(), ...env },
+    execArgv: [...heap.flags],
+    env: { ...childEnvironment(), ...heap.env, ...env },
     stdio: ['ignore', 'inherit', onLine === undefined ? (log ?? 'inherit') : 'pipe', 'ipc'],
     serialization: 'json',
     detached,

@@ -9,7 +9,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { pinnedRedisFolder } from '../../scripts/test-environment.mjs';
-import { heapFlags } from '../../src/program/program-process.ts';
 import type { CommandLine } from './install.ts';
 
 export const systems = ['mini-dynamo', 'redis'] as const;
@@ -48,7 +47,7 @@ function unitCommand(folder: string): CommandLine {
     .replaceAll('/var/lib/mini-dynamo', join(folder, 'data'));
   const environment = [...unit.matchAll(/^Environment=(.*)/gm)].flatMap(([, line = '']) => line.split(' '));
   const [, words = assert.fail(unit)] = /^ExecStart=\S*mini-dynamo (.*)/m.exec(unit) ?? [];
-  return ['env', ...environment, process.execPath, ...heapFlags, main, ...words.split(' ')];
+  return ['env', ...environment, process.execPath, main, ...words.split(' ')];
 }
 
 /** A server and a sentinel. The first machine is the master. Every write is fsynced, as in mini-dynamo. */

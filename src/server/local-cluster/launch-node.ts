@@ -16,7 +16,8 @@ import type { ClusterNode } from '../../config/cluster-node.ts';
 import { childEnvironment } from '../../program/compile-cache.ts';
 import { dataDirectoryOf, mainProcessOf, type LocalCluster } from './local-cluster.ts';
 import { lastLines, logPathOf, sizeOf } from './node-log.ts';
-import { heapFlags, mainPath } from '../../program/program-process.ts';
+import { mainPath } from '../../program/program-process.ts';
+import { chooseHeapOptions } from '../../program/semi-space.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 
 /** The number of log lines to show when a node fails to start. */
@@ -105,12 +106,15 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
 }
 
 function spawnNode(cluster: LocalCluster, node: ClusterNode, dataDirectory: string): ChildProcess {
+  // The nodes of a local cluster share this machine's memory.
+  const heap = chooseHeapOptions(cluster.settings.nodes.length);
+  const env = { ...childEnvironment(), ...heap.env };
   const log = openSync(logPathOf(dataDirectory), 'a');
   try {
     const child = spawn(
       process.execPath,
       [
-        ...heapFlags,
+        ...heap.flags,
         mainPath(),
         'serve',
         '--id',
@@ -120,7 +124,7 @@ function spawnNode(cluster: LocalCluster, node: ClusterNode, dataDirectory: stri
         '--data-dir',
         dataDirectory,
       ],
-      { detached: true, windowsHide: true, stdio: ['ignore', log, log], env: childEnvironment() },
+      { detached: true, windowsHide: true, stdio: ['ignore', log, log], env },
     );
     child.on('error', () => undefined);
     child.unref();

@@ -13,7 +13,6 @@ import { join } from 'node:path';
 
 import { waitUntilConnected } from '../../../src/server/local-cluster/bring-up.ts';
 import { childEnvironment } from '../../../src/program/compile-cache.ts';
-import { heapFlags } from '../../../src/program/program-process.ts';
 import { openLocalCluster, type LocalCluster } from '../../../src/server/local-cluster/local-cluster.ts';
 import { pageOf } from '../../../src/program/api-client/typed-request.ts';
 import { healthOf } from '../../../src/program/api-client/health-check.ts';
@@ -251,7 +250,7 @@ export class FaultCluster extends ThrowawayCluster {
     const options = ['--id', id, '--config', this.local.configPath, '--data-dir', dataDirectoryOf(id)];
     const main = this.#formerMains.get(id) ?? mainPath;
     try {
-      return spawn(command, [...words, process.execPath, ...heapFlags, main, 'serve', ...options], {
+      return spawn(command, [...words, process.execPath, main, 'serve', ...options], {
         stdio: ['ignore', log, log],
         env: { ...childEnvironment(), ...this.#clocks.get(id)?.environment },
       });
