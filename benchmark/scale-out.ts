@@ -1,8 +1,8 @@
 /**
- * CPU of all nodes per operation, by the number of nodes. Each node has 24 connections, and nothing is fsynced.
+ * CPU of all nodes per operation, by the number of nodes. Each node has 24 connections. Only atomic updates are fsynced.
  *
- * Each operation is measured twice: sent to the first replica of its key, as the client library does, and to any node, as Redis
- * clients do. All setups run at once and are driven alternately, so only the ratios of one run are meaningful.
+ * Each operation is measured twice: routed by `CLUSTER SLOTS`, which leads to the first replica of each key as the client library
+ * does, and sent to any node, as other Redis clients do. All setups run at once and are driven alternately, so only the ratios of one run are meaningful.
  *
  * The setup `3x3` is three independent clusters of three nodes that are driven together. It has as many processes and connections as nine
  * nodes, so it shows how much of their cost comes from sharing this machine's cores and caches.
@@ -14,14 +14,11 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { parseArgs } from 'node:util';
 
-import { placementOfRecord } from '../src/core/ring/cluster-record.ts';
-import { parseRecord } from '../src/core/ring/cluster-record-text.ts';
-import { murmurHash, partitionOf } from '../src/core/ring/token.ts';
-import { clusterSchema } from '../src/frontends/http/openapi/response-schemas.ts';
-import { Started, textOf } from './server-process.ts';
+import { slotOf } from '../src/core/ring/partitioner.ts';
+import { Started } from './server-process.ts';
 import { cpuSecondsOf, mainThreadSecondsOf, writeCallsOf } from './suite/process-stats.ts';
 import { spreadOf } from './suite/spread.ts';
-import { startStore, type RunningStore } from './suite/store-cluster.ts';
+import { redisClient, startStore, type RunningStore } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
   options: {
@@ -42,7 +39,7 @@ const operations = [
   { name: 'GET', prefix: 'key:', rest: [] },
   { name: 'INCR', prefix: 'count:', rest: [] },
 ] as const;
-const routes = ['first replica', 'any node'] as const;
+const routes = ['cluster mode', 'any node'] as const;
 
 /** The encoded requests that each node of a cluster gets. */
 async function requestsFor(
@@ -50,17 +47,21 @@ async function requestsFor(
   { name, prefix, rest }: (typeof operations)[number],
   route: (typeof routes)[number],
 ): Promise<readonly (readonly Buffer[])[]> {
-  const { record } = clusterSchema.parse(JSON.parse(await textOf(new URL('/cluster', urls[0]))));
-  const placement = placementOfRecord(parseRecord(JSON.stringify(record)), 3);
+  const redis = redisClient(cluster.node('n1'), {});
+  const ranges = await redis.cluster('SLOTS').finally(() => redis.disconnect());
   const keys = Array.from({ length: keyCount }, (_, index) => `${prefix}${index}`);
-  const firstReplica = (key: string): string | undefined =>
-    placement.owners(partitionOf(murmurHash(Buffer.from(key)), placement.partitions))[0];
+  const ports = keys.map((key) => {
+    const slot = slotOf(Buffer.from(key));
+    return ranges.find(([from, to]) => from <= slot && slot <= to)?.[2]?.[1];
+  });
   const encode = (words: readonly string[]): Buffer =>
     Buffer.from(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
   // Each key has one node, as in Redis' cluster mode.
-  return cluster.nodes.map(({ id }, at) =>
+  return cluster.nodes.map(({ address }, at) =>
     keys
-      .filter((key, index) => (route === 'any node' ? index % urls.length === at : firstReplica(key) === id))
+      .filter((_, index) =>
+        route === 'any node' ? index % urls.length === at : ports[index] === address.port,
+      )
       .map((key) => encode([name, key, ...rest])),
   );
 }
@@ -162,7 +163,9 @@ try {
     const [nodes = 0, clusters = 1] = name.split('x').map(Number).reverse();
     const stores: RunningStore[] = [];
     while (stores.length < clusters)
-      stores.push(await started.start(() => startStore(nodes, { durability: 'never' })));
+      stores.push(
+        await started.start(() => startStore(nodes, { durability: 'never', partitioner: 'redis-slots' })),
+      );
     setups.push(stores);
   }
   const columns = [
