@@ -30,6 +30,8 @@ export const clientLimits = {
   clientHeldRequestsMax: 4_096,
   /** The largest size of the reply budget (memory/reply-budget.ts). It is smaller in a process with less memory. */
   replyBudgetBytesMax: 512 * mebibyte,
+  /** An update is forwarded to another worker only up to this size. A larger one would be copied for little gain. */
+  workerRequestBytesMax: mebibyte,
   /** One request may reserve at least this much, however small the budget: the largest reply, and what it is built from. */
   replyReservationBytesMin: 128 * mebibyte,
   /** How long a request waits for reply memory. This outlasts several rounds of disconnecting clients that do not read. */

@@ -1,6 +1,6 @@
 /**
- * The encoding of requests and replies that frontends forward between regions (replica/regions/home-requests.ts): a JSON header (`head`),
- * followed by binary parts.
+ * The encoding of requests and replies that frontends forward between regions and workers (replica/peers/forwarded-requests.ts): a JSON
+ * header (`head`), followed by binary parts.
  *
  *   u32 length · head (JSON) · for each part: u32 length · bytes
  */

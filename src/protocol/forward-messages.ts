@@ -1,10 +1,11 @@
 /**
- * RPCs that forward a client's request to the home region of its keys (replica/regions/home-requests.ts). They are independent of the
- * configuration epoch, and are exchanged only between linked regions.
+ * RPCs that forward a client's request to the home region of its keys (replica/regions/home-requests.ts), or to another worker of the same
+ * node (replica/workers/worker-requests.ts). They are independent of the configuration epoch.
  *
  *   48 forward      u32 timeout ms · u32 number · u8 length of the service · service · content
  *   49 forward-end  u32 number
  *  176 forwarded    content
+ *  177 declined
  *
  * The content is opaque here: only the sending and receiving frontends interpret it.
  */
@@ -36,6 +37,11 @@ export interface ForwardedReply {
   readonly content: Uint8Array;
 }
 
+/** A worker has not run the request, and never will. */
+export interface DeclinedReply {
+  readonly kind: 'declined';
+}
+
 /** Encodes the content, which fills the rest of the frame. */
 const content: Field<Uint8Array> = {
   bytes: ({ length }) => length,
@@ -48,4 +54,7 @@ export const forwardRequests = formsOf<ForwardRequest | ForwardEnd>({
   'forward-end': [49, { number: uint32 }],
 });
 
-export const forwardReplies = formsOf<ForwardedReply>({ forwarded: [176, { content }] });
+export const forwardReplies = formsOf<ForwardedReply | DeclinedReply>({
+  forwarded: [176, { content }],
+  declined: [177, {}],
+});

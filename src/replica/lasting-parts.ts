@@ -1,5 +1,6 @@
 /** Builds the components of a node that outlive its tenures. */
 
+import type { NodeConfig, NodeId } from '../core/config.ts';
 import { GroupKeys } from '../core/groups/group-keys.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { NodeCondition } from '../protocol/messages.ts';
@@ -20,6 +21,7 @@ import { refusalReply, regionsOf } from './regions/node-regions.ts';
 import { RequestPipeline } from './request-pipeline.ts';
 import { Serving } from './serving.ts';
 import { peersOf, type LastingParts, type Tenure, type Terms } from './tenure.ts';
+import { WorkerRequests } from './workers/worker-requests.ts';
 
 interface Dependencies {
   readonly clock: Clock;
@@ -31,6 +33,7 @@ interface Dependencies {
   readonly membership: () => Membership;
   readonly pipeline: () => RequestPipeline;
   readonly condition: () => NodeCondition;
+  readonly replicasOf: (key: Uint8Array) => readonly NodeId[];
 }
 
 export function createLastingParts(
@@ -78,6 +81,7 @@ export function createLastingParts(
     leases: new LeaseKeeper(clock, config.timing, (peer) => health.msWithout(peer, clock.monotonicNow())),
     messages,
     keyWatch,
+    workers: createWorkerRequests(options, config, dependencies),
     groupKeys: new GroupKeys(store.siblingKeys),
     arrivals: new ArrivalMemory(config.members.map(({ id }) => id)),
     requestAge: new RequestAge(),
@@ -95,6 +99,25 @@ export function createLastingParts(
       answer: (request) => membership().answer(request).catch(refusalReply),
     },
   };
+}
+
+function createWorkerRequests(
+  { config: file, identity, transport, serialStart = 0 }: NodeOptions,
+  config: NodeConfig,
+  { clock, nodeClock, observer, liveness, tenure, pipeline, replicasOf }: Dependencies,
+): WorkerRequests | undefined {
+  const isWorker = [...file.members, ...config.members].some(
+    ({ id, node }) => id === config.id && node !== undefined,
+  );
+  if (!isWorker) return undefined;
+  return new WorkerRequests({
+    ...{ clock, observer, transport, serialStart, replicasOf, terms: tenure },
+    incarnation: identity.incarnation,
+    health: liveness.health,
+    suspicion: liveness.suspicion,
+    clockReading: () => nodeClock.last,
+    standstill: () => pipeline().coordinator.standstill,
+  });
 }
 
 function createServing({ clock, nodeClock, liveness, tenure, pipeline }: Dependencies): Serving {

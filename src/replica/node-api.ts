@@ -44,6 +44,7 @@ import type {
 } from './requests/request-outcomes.ts';
 import type { Refusal } from './requests/version-check.ts';
 import type { SiblingsApi } from './siblings/siblings-api.ts';
+import type { WorkersApi } from './workers/worker-requests.ts';
 import type { RequestDurations } from './requests/request-durations.ts';
 
 /** A consistent snapshot of several keys. Use `withPages` to read their values, since large values are loaded on demand. */
@@ -393,6 +394,9 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
 
   /** Selects the node that the cluster advertises to clients that need a single address. */
   readonly naming: NamingApi;
+
+  /** Forwarding of updates among the workers of this node; undefined if the node has only one worker. */
+  readonly workers?: WorkersApi | undefined;
 
   /** Cache eviction; undefined until `serveCaches` sets it. */
   caches: CachesApi | undefined;

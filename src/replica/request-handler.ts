@@ -41,6 +41,7 @@ import { problemIn } from './peers/traced-calls.ts';
 import type { Replica } from './replica.ts';
 import { ageErrorMs, type RequestAge } from './peers/request-age.ts';
 import type { StabilityFloor } from './floor/stability-floor.ts';
+import type { WorkerRequests } from './workers/worker-requests.ts';
 
 /** Handles peers that are in a different placement epoch from this node. */
 export interface OtherEpochs {
@@ -67,6 +68,8 @@ interface RequestHandlerOptions {
   readonly messages: Pick<MessageExchange, 'answer' | 'onReply'>;
   /** Serves watch requests, regardless of their epoch. */
   readonly keyWatch: Pick<KeyWatch, 'answer' | 'onReply'>;
+  /** Serves the updates that other workers of this node forward, regardless of their epoch. */
+  readonly workers?: Pick<WorkerRequests, 'answer' | 'onReply'> | undefined;
   /** Serves the pages of large collections. */
   readonly pages: Pick<PageExchange, 'answer'>;
   readonly nodeClock: NodeClock;
@@ -136,7 +139,9 @@ export class RequestHandler {
   /** The component that sent the request to which this reply belongs. */
   #callsOf({ header, reply }: Extract<Message, { readonly type: 'reply' }>): Pick<RemoteCalls, 'onReply'> {
     if (header.epoch !== everyEpoch) return this.#options.calls;
-    return reply.kind === 'fingerprints' ? this.#options.keyWatch : this.#options.messages;
+    const { keyWatch, messages, workers } = this.#options;
+    if (workers !== undefined && (reply.kind === 'forwarded' || reply.kind === 'declined')) return workers;
+    return reply.kind === 'fingerprints' ? keyWatch : messages;
   }
 
   /** Refuses all requests of this epoch from now on. */
@@ -159,22 +164,29 @@ export class RequestHandler {
     ageMs: number,
     span: Span | undefined,
   ): void {
+    const { workers } = this.#options;
+    if (workers !== undefined && (request.kind === 'forward' || request.kind === 'forward-end')) {
+      return workers.answer(from, request, ageMs, (reply) => this.#send(from, header, reply, span));
+    }
     const reply = this.#carryOut(from, header, request, ageMs);
     if (reply instanceof Promise) void reply.then((later) => this.#send(from, header, later, span));
     else this.#send(from, header, reply, span);
   }
 
+  /** Returns false if the transport has dropped the reply. */
   #send(
     from: PeerIdentity,
     { epoch, incarnation, sequence, sentTick }: MessageHeader,
     reply: Reply,
     span: Span | undefined,
-  ): void {
+  ): boolean {
     span?.end({ problem: problemIn(reply) });
     const { nodeClock, transport, observer } = this.#options;
     const clock: HlcTime = nodeClock.last;
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock }, reply);
-    if (!transport.send(from.id, frame, longTailOf(reply))) observer.count('replies.dropped');
+    const isSent = transport.send(from.id, frame, longTailOf(reply));
+    if (!isSent) observer.count('replies.dropped');
+    return isSent;
   }
 
   #carryOut(
@@ -239,7 +251,10 @@ export class RequestHandler {
         return this.#options.floor.answer(request);
       case 'forward':
       case 'forward-end':
-        return refused('BAD_REQUEST', 'forwarded client requests are accepted only from other regions');
+        return refused(
+          'BAD_REQUEST',
+          'forwarded client requests are accepted only from other regions and workers',
+        );
       default:
         return healing.answer(from.id, request);
     }

@@ -53,6 +53,7 @@ import { RegionSending } from './regions/region-sending.ts';
 import { Replica } from './replica.ts';
 import type { Serving } from './serving.ts';
 import { Vouching } from './vouching.ts';
+import type { WorkerRequests } from './workers/worker-requests.ts';
 import type { NodeContext } from './node-context.ts';
 
 /** The parts of a node that outlive its tenures. */
@@ -71,6 +72,8 @@ export interface LastingParts extends Omit<
   readonly closedTimestamp: ClosedTimestamp;
   readonly messages: MessageExchange;
   readonly keyWatch: KeyWatch;
+  /** Undefined if this member is the only worker of its node. */
+  readonly workers: WorkerRequests | undefined;
   readonly groupKeys: GroupKeys;
   readonly arrivals: ArrivalMemory;
   readonly requestAge: RequestAge;

@@ -9,7 +9,7 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-request-runs-once',
     guarantee: 'a request that comes twice on its way is carried out once',
-    file: 'src/replica/regions/home-requests.ts',
+    file: 'src/replica/peers/forwarded-requests.ts',
     find: 'if (number <= this.#upTo || this.#ahead.has(number)) return false;',
     replace: '',
     tests: scenario,
@@ -17,7 +17,7 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-lost-answer-is-unknown',
     guarantee: 'nobody is told that nothing was changed when an answer was lost',
-    file: 'src/replica/regions/home-requests.ts',
+    file: 'src/replica/peers/forwarded-requests.ts',
     find: "return { kind: 'unknown', message: `the request was forwarded",
     replace: "return { kind: 'refused', code: 'HOME_AWAY', message: `the request was forwarded",
     tests: scenario,
@@ -65,7 +65,7 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-hears-who-has-given-up',
     guarantee: 'the same for one whose home only stood still',
-    file: 'src/replica/regions/home-requests.ts',
+    file: 'src/replica/peers/forwarded-requests.ts',
     find: "if (answer.kind === 'unknown') end();",
     replace: '',
     tests: ['src/frontends/redis/home/distant-waits.test.ts'],

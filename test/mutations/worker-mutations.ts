@@ -2,6 +2,8 @@
 
 import type { Mutation } from './mutation.ts';
 
+const forwarding = ['test/simulation/worker-forwarding.test.ts'];
+
 export const workerMutations: readonly Mutation[] = [
   {
     name: 'workers-machine-is-zone',
@@ -74,5 +76,93 @@ export const workerMutations: readonly Mutation[] = [
     find: 'await refuseTaken(sharedListen);',
     replace: '',
     tests: ['test/e2e/workers.test.ts'],
+  },
+  {
+    name: 'workers-never-resent',
+    guarantee: 'an update whose worker has died is not run a second time',
+    file: 'src/replica/workers/worker-requests.ts',
+    find: "answer === 'not sent' || answer.kind === 'refused'",
+    replace: "answer === 'not sent' || answer.kind !== 'answered'",
+    tests: forwarding,
+  },
+  {
+    name: 'workers-late-update-declined',
+    guarantee: 'a worker that resumes after a stall does not run an update that its client has given up',
+    file: 'src/replica/workers/worker-requests.ts',
+    find: 'ageMs <= transitMsMax',
+    replace: 'true',
+    tests: forwarding,
+  },
+  {
+    name: 'workers-stalled-sender',
+    guarantee: 'a worker that has stalled does not forward the requests of clients that may have left',
+    file: 'src/replica/workers/worker-requests.ts',
+    find: 'standstill().isLeftBehind(request.client)',
+    replace: 'false',
+    tests: forwarding,
+  },
+  {
+    name: 'workers-suspect-avoided',
+    guarantee: 'no update is forwarded to a suspected worker',
+    file: 'src/replica/workers/worker-requests.ts',
+    find: ' || suspicion.isSuspect(worker)',
+    replace: '',
+    tests: forwarding,
+  },
+  {
+    name: 'workers-stop-drains',
+    guarantee: 'stopping a worker leaves no forwarded update with an unknown outcome',
+    file: 'src/replica/workers/worker-requests.ts',
+    find: 'if (this.#serving > 0) {',
+    replace: 'if (false) {',
+    tests: forwarding,
+  },
+  {
+    name: 'workers-level-first',
+    guarantee: 'no update is forwarded before every member understands it',
+    file: 'src/replica/workers/worker-requests.ts',
+    find: 'if (placement.level < levelFor.workerForwarding) return undefined;',
+    replace: '',
+    tests: ['src/replica/workers/worker-requests.test.ts'],
+  },
+  {
+    name: 'workers-route-keeps-order',
+    guarantee: "a connection's updates of one key keep their order",
+    file: 'src/frontends/redis/workers/update-router.ts',
+    find: 'if (route.running > 0 && !isJoining) return;',
+    replace: '',
+    tests: forwarding,
+  },
+  {
+    name: 'workers-tracking-stays',
+    guarantee: "NOLOOP suppresses the invalidation for a client's own update",
+    file: 'src/frontends/redis/workers/update-router.ts',
+    find: 'return !isTracking && ',
+    replace: 'return ',
+    tests: forwarding,
+  },
+  {
+    name: 'workers-wait-counts',
+    guarantee: 'WAIT covers forwarded updates',
+    file: 'src/frontends/redis/workers/update-router.ts',
+    find: 'session.countHolders(acknowledged)',
+    replace: 'void 0',
+    tests: forwarding,
+  },
+  {
+    name: 'workers-events-agree',
+    guarantee: 'an update raises the keyspace events that its connection has just enabled',
+    file: 'src/frontends/redis/workers/served-updates.ts',
+    find: "head.events !== (keyEvents.isOn ? keyEvents.flags : '')",
+    replace: 'false',
+    tests: forwarding,
+  },
+  {
+    name: 'workers-large-reply-stays',
+    guarantee: "a large reply is built under the budget of its client's worker",
+    file: 'src/frontends/redis/workers/served-updates.ts',
+    find: 'bytes <= clientLimits.replySmallBytesPerConnection && ',
+    replace: '',
+    tests: forwarding,
   },
 ];

@@ -67,4 +67,6 @@ export const levelFor = {
   longHistories: 6,
   /** After a forced failover, the former home region forwards no writes until its own writes have been reconciled. */
   reconciledFailovers: 6,
+  /** A worker forwards an atomic update to the worker of its node that is a replica of the key. */
+  workerForwarding: 6,
 } as const;

@@ -42,7 +42,7 @@ import { OperatorRoutes, type OperatorOptions } from './operator-routes.ts';
 import type { JoinTerms } from './admin/members-routes.ts';
 import { foreignPageFault } from './access/cross-origin-guard.ts';
 import { admitRequest } from './access/request-admission.ts';
-import { serveOtherRegions } from './kv/home-exchange.ts';
+import { serveForwardedRequests } from './kv/home-exchange.ts';
 import { framingFault } from './connection/request-framing.ts';
 import type { Route } from './route.ts';
 import { answerTogether } from './keys/transaction-route.ts';
@@ -124,7 +124,7 @@ export function createHttpFrontend(options: {
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
   const store = storeOf(node, wallNow);
   const keys = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
-  answerOtherRegions(store, keys, replyBudget);
+  answerForwardedRequests(store, keys, replyBudget);
   const operator = new OperatorRoutes({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
 
   function serve(reply: ClientReply): void {
@@ -244,8 +244,8 @@ function withDefaults(
   };
 }
 
-function answerOtherRegions(store: Store, keys: KeyHandler, budget: ReplyBudget): void {
-  serveOtherRegions(store.node, budget, (exchange, target) => {
+function answerForwardedRequests(store: Store, keys: KeyHandler, budget: ReplyBudget): void {
+  serveForwardedRequests(store.node, budget, (exchange, target) => {
     if (isKeyPath(target.path)) keys.handleHere(exchange, target);
     else void answerTogether(store, exchange);
   });

@@ -141,6 +141,11 @@ export interface Command extends CommandSpec, Partial<Bodies> {
    * loaded.
    */
   readonly prepare?: (session: Session, words: readonly Buffer[]) => Promise<void> | undefined;
+  /**
+   * For a command that uses this process's script cache: returns the arguments of an equivalent call that carries the script's source.
+   * Returns undefined if the script is unknown or invalid.
+   */
+  readonly withSource?: (words: readonly Buffer[]) => readonly Buffer[] | undefined;
   /** Throws `CommandError` for an unknown subcommand, or a wrong number of arguments for the subcommand (`subcommands.ts`). */
   readonly checkSubcommand?: (words: readonly Buffer[]) => void;
   /** The variant of this command that scripts call. */

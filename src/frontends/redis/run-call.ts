@@ -3,7 +3,7 @@
 import { afterParts, isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
 import { isTickLong } from '../time-slices.ts';
 import { runKeyByKey, runPlainly } from './by-key.ts';
-import type { Call } from './command.ts';
+import { keysOf, type Call } from './command.ts';
 import { inElementParts } from './element-parts.ts';
 import { sendCall, sendCallAtOnce } from './home/sent-calls.ts';
 import type { KeyCell, OperationOfCells, Repeated } from './key-cell.ts';
@@ -19,6 +19,7 @@ import { runOperation } from './operation.ts';
 import { runEarly, type EarlierWrites } from './scripts/early-scripts.ts';
 import { replyOfThrown } from './store-replies.ts';
 import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
+import { routeUpdate } from './workers/update-router.ts';
 
 /** Plans and runs a call. If `when` is `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
 export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {
@@ -38,6 +39,30 @@ interface CallRequest {
 
 function planAndRun(session: Session, call: Call, request: CallRequest): Reply | Promise<Reply> {
   const plan = planOf(session, call, request.when);
+  const { workers } = session.node;
+  if (workers === undefined || !isUpdate(session, call, plan))
+    return prepareAndRun(session, call, plan, request);
+  return routeUpdate(session, workers, {
+    keys: keysOf(call.command, call.words),
+    calls: [call],
+    earlier: request.earlier,
+    runHere: () => prepareAndRun(session, call, plan, request),
+  });
+}
+
+/** Whether a call needs consensus, and never blocks. Every write to a key group needs consensus. */
+function isUpdate(session: Session, { command }: Call, plan: Plan): boolean {
+  if (plan.kind === 'take') return !command.isBlocking && command.flags.includes('write');
+  if (plan.kind === 'plain write') return session.areGrouped(plan.keys);
+  return plan.kind === 'change' && !command.isBlocking;
+}
+
+function prepareAndRun(
+  session: Session,
+  call: Call,
+  plan: Plan,
+  request: CallRequest,
+): Reply | Promise<Reply> {
   const preparing = plan.kind === 'home' ? undefined : call.command.prepare?.(session, call.words);
   // Plan again after `prepare`: a fetched script may turn out to be read-only.
   return (

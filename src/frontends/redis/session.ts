@@ -148,7 +148,7 @@ export interface SessionOptions {
   /** The remote and local `host:port` of the connection. */
   readonly address: string;
   readonly localAddress: string;
-  /** Whether the session runs requests that were forwarded from another region. Such requests are never forwarded again. */
+  /** Whether the session runs requests that were forwarded from another region or worker. Such requests are never forwarded again. */
   readonly isFarAway?: boolean;
 }
 
@@ -179,6 +179,8 @@ export class Session implements WaitingClient {
   push: (reply: Reply) => void = () => {};
   /** Closes the connection immediately. The connection installs this function. */
   hangUp: (reason: string) => void = () => {};
+  /** Called when the client has closed its side of the connection. */
+  onLeave: (() => void) | undefined = undefined;
   /** If set, the connection closes after replying to the current command and all earlier ones. */
   closing = false;
   /** Whether the client has closed its side of the connection. If so, its queued requests may be skipped. */
@@ -330,6 +332,7 @@ export class Session implements WaitingClient {
   leave(): void {
     this.isGone = true;
     this.waiter?.leave();
+    this.onLeave?.();
   }
 
   /** Counts a read as a hit or a miss for `INFO`. */

@@ -149,12 +149,13 @@ export class PeerLiveness {
   }
 
   #onDisconnected(peer: PeerIdentity): void {
-    const { leases, messages, keyWatch } = this.#parts.lasting();
+    const { leases, messages, keyWatch, workers } = this.#parts.lasting();
     this.health.disconnected(peer);
     leases.onDown(peer.id);
     this.#parts.tenure().onDisconnected(peer);
     messages.onDisconnected(peer);
     keyWatch.onDisconnected(peer);
+    workers?.onDisconnected(peer);
     this.#parts.naming.review();
   }
 

@@ -13,10 +13,12 @@ import { Session, type ServerView } from '../../frontends/redis/session.ts';
 import { SingleValues } from '../../frontends/redis/siblings-for-redis.ts';
 import { replyOfThrown } from '../../frontends/redis/store-replies.ts';
 import { trackedCallOf } from '../../frontends/redis/tracking/tracking-commands.ts';
+import { serveWorkerUpdates } from '../../frontends/redis/workers/served-updates.ts';
 import { RequestGathering } from '../../frontends/request-gathering.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { World } from '../kernel/simulation.ts';
+import type { SimNode } from '../sim-node.ts';
 import type { StoreErrors } from './store-errors.ts';
 
 const observer = { log: () => {}, count: () => {} };
@@ -34,10 +36,27 @@ export class SimRedis {
 
   /** Opens a session on `node`. `scope` is the node's simulated process. */
   sessionAt(node: NodeApi, scope: ProcessScope): Session {
+    return new Session({
+      id: 1,
+      server: this.#serverOf(node, scope),
+      address: 'client:1',
+      localAddress: 'node:1',
+    });
+  }
+
+  /** Starts the frontend of each serving node, as a real node does. A worker needs it to run the updates that others forward. */
+  startAll(nodes: readonly SimNode[]): void {
+    for (const { api, scope, isServing } of nodes) {
+      if (isServing && api !== undefined && scope !== undefined && !this.#servers.has(api))
+        scope.enter(() => void this.#serverOf(api, scope));
+    }
+  }
+
+  #serverOf(node: NodeApi, scope: ProcessScope): ServerView {
     const server =
       this.#servers.get(node) ?? this.#createServer(this.#storeErrors?.around(node) ?? node, scope);
     this.#servers.set(node, server);
-    return new Session({ id: 1, server, address: 'client:1', localAddress: 'node:1' });
+    return server;
   }
 
   #createServer(node: NodeApi, scope: ProcessScope): ServerView {
@@ -66,6 +85,7 @@ export class SimRedis {
     });
     void server.keyEvents.follow();
     serveDistantCalls(server);
+    serveWorkerUpdates(server, { isSimulated: true });
     return server;
   }
 }

@@ -170,6 +170,7 @@ export function connectClients(
       const node = pickNode();
       const answer = await client.call(node, async (api) => {
         if (node.scope === undefined) return { kind: 'not-sent' } as const;
+        if (plan.workers > 1) frontends.startAll(cluster.nodes);
         const session = frontends.sessionAt(api, node.scope);
         if (plan.isMemoryScarce === true) limitMemory(session, world, memoryRandom);
         const reply = await runCommands(session, commands);

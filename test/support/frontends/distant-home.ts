@@ -3,12 +3,8 @@
  * delay, unless a test delays or drops them.
  */
 
-import type {
-  HomeAnswer,
-  HomeApi,
-  HomeRequest,
-  HomeService,
-} from '../../../src/replica/regions/home-requests.ts';
+import type { ForwardAnswer, ForwardService } from '../../../src/replica/peers/forwarded-requests.ts';
+import type { HomeApi, HomeRequest } from '../../../src/replica/regions/home-requests.ts';
 import type { MemoryNode } from './memory-node.ts';
 
 export class DistantHome {
@@ -17,10 +13,10 @@ export class DistantHome {
   /** The last reply of the home region. */
   answered = new Uint8Array();
   /** If set, requests get this reply instead of being executed. */
-  answer: HomeAnswer | undefined;
+  answer: ForwardAnswer | undefined;
   /** The next request is delayed until this resolves. */
   hold: Promise<void> | undefined;
-  readonly #services = new Map<string, HomeService>();
+  readonly #services = new Map<string, ForwardService>();
   readonly #bring: () => void;
 
   /**
@@ -46,7 +42,7 @@ export class DistantHome {
     Object.assign(follower.members.regions, { home: away });
   }
 
-  async #send(request: HomeRequest): Promise<HomeAnswer> {
+  async #send(request: HomeRequest): Promise<ForwardAnswer> {
     this.sent.push(request);
     const { hold } = this;
     this.hold = undefined;

@@ -27,6 +27,7 @@ import type { KeyExchange } from '../kv/key-exchange.ts';
 import { decodeBase64, keyOfFields } from '../../values/json-key.ts';
 import { checkWriteHeaders, versionHeaders } from '../kv/key-headers.ts';
 import { checkedExpiry } from '../kv/request-options.ts';
+import { findWorkerForKeys, sendToWorker } from '../kv/worker-exchange.ts';
 import { routeWithBody, type Route } from '../route.ts';
 
 const keysMax = 1_000;
@@ -71,8 +72,9 @@ export function togetherRoute(store: Store, valueBytesMax: number): Route {
         node,
         updates.map(({ key }) => key),
       );
-      if (region === undefined) await changeAll(store, reply, updates);
-      else {
+      if (region === undefined) {
+        if (!(await tryOtherWorker(store, reply, updates, changes))) await changeAll(store, reply, updates);
+      } else {
         const asked = updates.map(({ key, change: { kind } }) => ({ key, isGone: kind === 'delete' }));
         await sendHome(store, reply, {
           region,
@@ -87,7 +89,24 @@ export function togetherRoute(store: Store, valueBytesMax: number): Route {
   );
 }
 
-/** Serves a `POST /keys` that another region has forwarded. Never rejects. */
+/** Resolves to false if the transaction has not been forwarded, and must run here. */
+async function tryOtherWorker(
+  store: Store,
+  reply: Parameters<typeof sendToWorker>[1],
+  updates: readonly KeyUpdate[],
+  changes: readonly ChangeFields[],
+): Promise<boolean> {
+  if (store.node.workers === undefined) return false;
+  const json = Buffer.from(JSON.stringify({ changes }));
+  const worker = findWorkerForKeys(
+    store.node,
+    updates.map(({ key }) => key),
+    json.length,
+  );
+  return worker !== undefined && (await sendToWorker(store, reply, { worker, target, body: json }));
+}
+
+/** Serves a `POST /keys` that another region or worker has forwarded. Never rejects. */
 export async function answerTogether(store: Store, exchange: KeyExchange): Promise<void> {
   try {
     const { changes } = checkedInput(body, JSON.parse(Buffer.from(exchange.wholeBody ?? noKey).toString()));

@@ -2,7 +2,7 @@
 
 import type { BodyLimits, FrontendLoad, IncomingBody, KeyExchange } from './key-exchange.ts';
 
-type OwnParts = Partial<Pick<KeyExchange, 'span' | 'send' | 'sendError' | 'refuse'>>;
+type OwnParts = Partial<Pick<KeyExchange, 'span' | 'wholeBody' | 'send' | 'sendError' | 'refuse'>>;
 
 export class SameExchange implements KeyExchange {
   readonly span: KeyExchange['span'];
@@ -20,7 +20,7 @@ export class SameExchange implements KeyExchange {
     this.span = own.span ?? exchange.span;
     this.method = exchange.method;
     this.requestHeaders = exchange.requestHeaders;
-    this.wholeBody = exchange.wholeBody;
+    this.wholeBody = own.wholeBody ?? exchange.wholeBody;
     this.remoteAddress = exchange.remoteAddress;
     this.send = own.send ?? exchange.send.bind(exchange);
     this.sendError = own.sendError ?? exchange.sendError.bind(exchange);

@@ -6,7 +6,11 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { assert, isErrorCode } from '../../../core/errors.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { DistantClient } from '../../../replica/regions/home-requests.ts';
+import type {
+  DistantClient,
+  ForwardAnswer,
+  ForwardService,
+} from '../../../replica/peers/forwarded-requests.ts';
 import type { Store } from '../../execute-operation.ts';
 import { homeAwayOf, packed, unpacked } from '../../forwarded-content.ts';
 import type { ReplyBudget } from '../../memory/reply-budget.ts';
@@ -19,7 +23,7 @@ import { hasBody, waitsUntilMsOf } from './key-headers.ts';
 import { answerWrite } from './key-replies.ts';
 import { keyIn, keyOfPath, type RequestTarget } from './key-path.ts';
 
-const service = 'http';
+export const httpService = 'http';
 const noBody = new Uint8Array(0);
 
 /** Headers that are not forwarded. They describe the client's connection, or carry credentials that this region has already checked. */
@@ -45,7 +49,7 @@ interface Failure {
   readonly further: readonly OutgoingHttpHeader[];
 }
 
-type Exchange = Pick<KeyExchange, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
+export type RelayedExchange = Pick<KeyExchange, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
 
 /** The region to forward a request to; undefined if the request is served locally. */
 export function homeOfRequest(
@@ -85,28 +89,39 @@ interface HomeRequest extends HomeTarget {
 /** Forwards a request to the home region and relays the reply. Rejects if the reply is malformed. */
 export async function sendHome(
   { node, after }: Store,
-  reply: Exchange,
+  reply: RelayedExchange,
   { region, target, changes, body }: HomeRequest,
 ): Promise<void> {
-  const { method = '', requestHeaders } = reply;
-  const headers = Object.fromEntries(Object.entries(requestHeaders).filter(([name]) => !leftHere.has(name)));
-  if (body.length > 0) headers['content-length'] = String(body.length);
-  const head: RequestHead = { method, target, headers };
-  const content = packed({ head, parts: [body] });
   const { key } = changes[0] ?? { key: noBody };
   const answer = await node.members.regions.home.send(region, {
-    service,
+    service: httpService,
     key: node.groupOf(key) ?? key,
-    content,
+    content: encodeRequest(reply, target, body),
   });
+  if (answer.kind === 'answered' && reply.method !== 'GET' && reply.method !== 'HEAD') {
+    const { headers } = unpacked<ReplyHead>(answer.content).head;
+    const dot = latestOfEntityTags(String(headers[headers.indexOf('ETag') + 1]));
+    const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
+    await untilShownHere({ node, after }, changed);
+  }
+  relayAnswer(reply, answer);
+}
+
+export function encodeRequest(
+  { method = '', requestHeaders }: RelayedExchange,
+  target: RequestTarget,
+  body: Uint8Array,
+): Uint8Array {
+  const headers = Object.fromEntries(Object.entries(requestHeaders).filter(([name]) => !leftHere.has(name)));
+  if (body.length > 0) headers['content-length'] = String(body.length);
+  return packed<RequestHead>({ head: { method, target, headers }, parts: [body] });
+}
+
+/** Sends the client the reply to its forwarded request. Throws if the reply is malformed. */
+export function relayAnswer(reply: RelayedExchange, answer: ForwardAnswer): void {
   switch (answer.kind) {
     case 'answered': {
       const { head: replied, parts } = unpacked<ReplyHead>(answer.content);
-      if (method !== 'GET' && method !== 'HEAD') {
-        const dot = latestOfEntityTags(String(replied.headers[replied.headers.indexOf('ETag') + 1]));
-        const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
-        await untilShownHere({ node, after }, changed);
-      }
       const { failure } = replied;
       if (failure !== undefined && isErrorCode(failure.error.code))
         return reply.refuse(failure.error, failure.further);
@@ -115,7 +130,7 @@ export async function sendHome(
     case 'refused':
       return refuseUndone(reply, answer);
     case 'unknown': {
-      const { 'x-retry-of': retryOf } = requestHeaders;
+      const { 'x-retry-of': retryOf } = reply.requestHeaders;
       const error: ErrorReply = {
         code: 'QUORUM_NOT_MET',
         message: answer.message,
@@ -126,13 +141,13 @@ export async function sendHome(
   }
 }
 
-/** Serves the requests forwarded by other regions. */
-export function serveOtherRegions(
+/** Serves the requests forwarded by other regions and other workers. */
+export function serveForwardedRequests(
   node: NodeApi,
   budget: ReplyBudget,
   handle: (exchange: KeyExchange, target: RequestTarget) => void,
 ): void {
-  node.members.regions.home.serve(service, (content, client) => {
+  const serve: ForwardService = (content, client) => {
     const { head, parts } = unpacked<RequestHead>(content);
     return new Promise((resolve) => {
       handle(
@@ -140,10 +155,12 @@ export function serveOtherRegions(
         head.target,
       );
     });
-  });
+  };
+  node.members.regions.home.serve(httpService, serve);
+  node.workers?.serve(httpService, serve);
 }
 
-/** A request forwarded from another region. Neither its body nor its reply is streamed. */
+/** A request forwarded from another region or worker. Neither its body nor its reply is streamed. */
 class DistantExchange implements KeyExchange {
   readonly method: string;
   readonly requestHeaders: IncomingHttpHeaders;

@@ -30,6 +30,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import type { PutRequest, ReadOutcome, WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
 import { agreementOf, checkAgreedOptions, sendConflict, writeAgreed } from './atomic-writes.ts';
 import { dotsOfEntityTags, namesVersion } from './entity-tag.ts';
+import { SameExchange } from './delegating-exchange.ts';
 import { errorReplyOf } from '../connection/error-reply.ts';
 import { homeOfRequest, sendKeyRequestHome } from './home-exchange.ts';
 import { formerVersionOf, writeFormer } from './unless-newer.ts';
@@ -53,6 +54,7 @@ import { parseRequestOptions, type KeyRequestOptions } from './request-options.t
 import { SiblingExchange } from './sibling-exchange.ts';
 import { isAboutStored, writerOfFormer } from './stored-siblings.ts';
 import { tracedExchange } from './traced-exchange.ts';
+import { findWorkerForRequest, sendToWorker } from './worker-exchange.ts';
 
 export interface KeyHandlerOptions extends Store, BodyRoom {
   /** Collects trace spans of requests. Tracing is off by default. */
@@ -83,14 +85,19 @@ export class KeyHandler {
     this.#siblings = new SiblingExchange({ ...options, readPlain, replicas: this.#replicas });
   }
 
-  /** Serves a `/kv` request, or forwards it to the key's home region. Never throws or rejects. */
+  /** Serves a `/kv` request, or forwards it to the key's home region or to another worker. Never throws or rejects. */
   handle(exchange: KeyExchange, target: RequestTarget): void {
     const region = homeOfRequest(this.#node, exchange, target);
-    if (region === undefined) return this.handleHere(exchange, target);
-    void sendKeyRequestHome(this.#options, exchange, { region, target });
+    if (region !== undefined) return void sendKeyRequestHome(this.#options, exchange, { region, target });
+    const worker = findWorkerForRequest(this.#node, exchange, target);
+    if (worker === undefined) return this.handleHere(exchange, target);
+    void answerWrite(exchange, hasBody(exchange.requestHeaders) ? this.#options : undefined, async (body) => {
+      if (!(await sendToWorker(this.#options, exchange, { worker, target, body })))
+        this.handleHere(new SameExchange(exchange, { wholeBody: body }), target);
+    });
   }
 
-  /** Serves a request in this region. A request from another region is never forwarded again. */
+  /** Serves a request on this worker. A forwarded request is never forwarded again. */
   handleHere(exchange: KeyExchange, target: RequestTarget): void {
     const { tracing } = this.#options;
     const traced = tracing === undefined ? exchange : tracedExchange(exchange, tracing);

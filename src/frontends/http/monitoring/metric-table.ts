@@ -220,6 +220,12 @@ const replication: readonly Metric[] = [
     read: (sources) => counted(sources, 'key-queue.timeouts'),
   },
   {
+    name: 'mini_dynamo_forwarded_updates_total',
+    type: 'counter',
+    help: 'Atomic updates that this worker forwarded to the worker of its node that is a replica, and that were answered.',
+    read: (sources) => counted(sources, 'workers.forwarded'),
+  },
+  {
     name: 'mini_dynamo_agreement_rounds_total',
     type: 'counter',
     help: 'Paxos rounds coordinated by this node that needed a prepare phase.',

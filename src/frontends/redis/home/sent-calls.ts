@@ -8,12 +8,12 @@
 
 import { StoreError } from '../../../core/errors.ts';
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
-import type { HomeAnswer } from '../../../replica/regions/home-requests.ts';
-import { packed, unpacked } from '../../forwarded-content.ts';
+import type { ForwardAnswer } from '../../../replica/peers/forwarded-requests.ts';
+import { packed, unpacked, type ForwardedContent } from '../../forwarded-content.ts';
 import { untilShownHere, type ChangedKey } from '../../shown-here.ts';
 import { refusalOfCall } from '../command-admission.ts';
 import { keysOf, type Call } from '../command.ts';
-import { errorReply, type Reply } from '../reply.ts';
+import { errorReply, integerReply, type Reply } from '../reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { errorTextOf, replyOfThrownWrite } from '../store-replies.ts';
 import { leftWaiting } from '../blocking/blocked-clients.ts';
@@ -29,6 +29,9 @@ interface SentOperation {
 }
 
 const error = 0x2d;
+const integer = 0x3a;
+/** An integer with this many digits fits a `number` exactly. */
+const safeDigitsMax = 15;
 /** The array header that precedes the reply of a one-call transaction. It is the same in RESP2 and RESP3. */
 const arrayOfOne = '*1\r\n';
 /** The timeout for a blocking command, which may wait forever. It is the longest delay that a timer supports. */
@@ -127,21 +130,6 @@ async function send(
   signal?: AbortSignal,
 ): Promise<readonly Reply[]> {
   const { node, server } = session;
-  const { users } = server.access;
-  const head: CallsHead = {
-    client: session.id,
-    database: server.database.index,
-    protocol: session.protocol,
-    rights: users && session.userOf(users)?.rights,
-    steps: operations.map(({ calls, watched }) => ({
-      words: calls.map(({ words }) => words.length),
-      ...(watched && { watched: watched.map(({ dot }) => (dot === undefined ? null : formatDot(dot))) }),
-    })),
-  };
-  const parts = operations.flatMap(({ calls, watched = [] }) => [
-    ...watched.map(({ key }) => key),
-    ...calls.flatMap(({ words }) => words),
-  ]);
   const [key] = operations.flatMap(({ calls }) =>
     calls.flatMap(({ command, words }) => keysOf(command, words)),
   );
@@ -149,7 +137,7 @@ async function send(
   const answer = await node.members.regions.home.send(operations[0]?.region ?? '', {
     service: callsService,
     key: node.groupOf(stored) ?? stored,
-    content: packed({ head, parts }),
+    content: packed(encodeOperations(session, operations)),
     signal,
     timeoutMs: signal === undefined ? undefined : waitMsMax,
   });
@@ -167,17 +155,42 @@ async function send(
   return replies;
 }
 
-function replyOfNoAnswer(answer: Exclude<HomeAnswer, { readonly kind: 'answered' }>): Reply {
+/** Lays out calls and transactions, with the state of their connection that they depend on. */
+export function encodeOperations(
+  session: Session,
+  operations: readonly Pick<SentOperation, 'calls' | 'watched'>[],
+): ForwardedContent<CallsHead> {
+  const { server } = session;
+  const { users } = server.access;
+  const head: CallsHead = {
+    client: session.id,
+    database: server.database.index,
+    protocol: session.protocol,
+    rights: users && session.userOf(users)?.rights,
+    steps: operations.map(({ calls, watched }) => ({
+      words: calls.map(({ words }) => words.length),
+      ...(watched && { watched: watched.map(({ dot }) => (dot === undefined ? null : formatDot(dot))) }),
+    })),
+  };
+  const parts = operations.flatMap(({ calls, watched = [] }) => [
+    ...watched.map(({ key }) => key),
+    ...calls.flatMap(({ words }) => words),
+  ]);
+  return { head, parts };
+}
+
+function replyOfNoAnswer(answer: Exclude<ForwardAnswer, { readonly kind: 'answered' }>): Reply {
   return answer.kind === 'unknown'
     ? errorReply(`UNKNOWN outcome unknown: ${answer.message}`)
     : errorReply(errorTextOf(answer.code, answer.message));
 }
 
-/** Wraps an encoded reply. Errors are decoded, since callers inspect them. */
-function replyOfBytes(bytes: Uint8Array): Reply {
+/** Wraps an encoded reply. Errors and integers are decoded, since callers inspect them. */
+export function replyOfBytes(bytes: Uint8Array): Reply {
   if (bytes.length === 0) return leftWaiting;
-  if (bytes[0] !== error) return { kind: 'encoded', value: bytes };
+  if (bytes[0] !== error && bytes[0] !== integer) return { kind: 'encoded', value: bytes };
   const text = Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.length - 3).toString('latin1');
+  if (bytes[0] === integer) return integerReply(text.length <= safeDigitsMax ? Number(text) : BigInt(text));
   return { kind: 'error', text, encoding: 'latin1' };
 }
 

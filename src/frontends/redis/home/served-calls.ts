@@ -7,7 +7,7 @@
  */
 
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
-import type { DistantClient } from '../../../replica/regions/home-requests.ts';
+import type { DistantClient } from '../../../replica/peers/forwarded-requests.ts';
 import type { Access } from '../../access/access.ts';
 import { Users } from '../../access/users.ts';
 import { regionLimits } from '../../../replica/regions/region-limits.ts';
@@ -42,28 +42,15 @@ const viewsMax = 1_000;
 /** Registers the handler for commands that other regions forward. */
 export function serveDistantCalls(server: ServerView): void {
   const encoder = new ReplyEncoder();
-  /** One `ServerView` per set of permissions. */
-  const views = new Map<string, ServerView>();
-  const viewFor = (rights: CallsHead['rights']): ServerView => {
-    // If authentication is disabled, reuse the local view, so that forwarded and local commands share the same per-key queues.
-    if (rights === undefined && server.access.users === undefined) return server;
-    const name = JSON.stringify(rights ?? null);
-    const view = views.get(name) ?? viewWith(server, server.access.with(rights && new Users([rights])));
-    if (views.size >= viewsMax) views.clear();
-    views.set(name, view);
-    return view;
-  };
+  const sessions = new ForwardedSessions(server);
   server.node.members.regions.home.serve(callsService, async (content, client) => {
     const { head, parts } = unpacked<CallsHead>(content);
-    const view = viewFor(head.rights).databases.at(head.database);
-    if (view === undefined) throw new CommandError('ERR DB index is out of range');
-    const words = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
-    const session = sessionOf(view, head, client);
+    const session = sessions.open(head, client);
     // `run` stops starting calls once the replies are too large. The sending node resends the calls that got no reply.
     const account = new ReplyAccount(server.replyBudget);
     session.request = { reservation: new Reservation(account, alwaysInTurn), order: 0, usedBytes: 0 };
     const answered = await new CallsAside(session)
-      .run(callsIn(session, head, words))
+      .run(callsIn(session, head, parts))
       .finally(() => account.close());
     const replies = encodedReplies(encoder, answered, head);
     const changed = [...(session.changed ?? [])].slice(0, changesToldMax);
@@ -76,6 +63,40 @@ export function serveDistantCalls(server: ServerView): void {
   });
 }
 
+/** Creates the sessions in which forwarded calls run. */
+export class ForwardedSessions {
+  readonly #server: ServerView;
+  /** One `ServerView` per set of permissions. */
+  readonly #views = new Map<string, ServerView>();
+
+  constructor(server: ServerView) {
+    this.#server = server;
+  }
+
+  open(head: CallsHead, client: DistantClient): Session {
+    const server = this.#viewFor(head.rights).databases.at(head.database);
+    if (server === undefined) throw new CommandError('ERR DB index is out of range');
+    const place = { address: 'another region:0', localAddress: '', isFarAway: true };
+    const session = new Session({ id: head.client, server, ...place });
+    session.protocol = head.protocol;
+    session.user = head.rights && server.access.users?.named(head.rights.name);
+    client.onGone = () => session.leave();
+    if (client.isGone) session.leave();
+    return session;
+  }
+
+  #viewFor(rights: CallsHead['rights']): ServerView {
+    const [server, views] = [this.#server, this.#views];
+    // If authentication is disabled, reuse the local view, so that forwarded and local commands share the same per-key queues.
+    if (rights === undefined && server.access.users === undefined) return server;
+    const name = JSON.stringify(rights ?? null);
+    const view = views.get(name) ?? viewWith(server, server.access.with(rights && new Users([rights])));
+    if (views.size >= viewsMax) views.clear();
+    views.set(name, view);
+    return view;
+  }
+}
+
 function viewWith(server: ServerView, access: Access): ServerView {
   const own = (value: unknown): PropertyDescriptor => ({ value, writable: true, enumerable: true });
   const view = Object.create(server, {
@@ -86,7 +107,7 @@ function viewWith(server: ServerView, access: Access): ServerView {
 }
 
 /** Encodes the replies for the client. Replies beyond the size limit of the response are replaced by an error. */
-function encodedReplies(
+export function encodedReplies(
   encoder: ReplyEncoder,
   replies: readonly Reply[],
   { protocol }: CallsHead,
@@ -102,18 +123,13 @@ function encodedReplies(
   });
 }
 
-function sessionOf(server: ServerView, head: CallsHead, client: DistantClient): Session {
-  const place = { address: 'another region:0', localAddress: '', isFarAway: true };
-  const session = new Session({ id: head.client, server, ...place });
-  session.protocol = head.protocol;
-  session.user = head.rights && server.access.users?.named(head.rights.name);
-  client.onGone = () => session.leave();
-  if (client.isGone) session.leave();
-  return session;
-}
-
 /** Decodes a forwarded request into runnable calls. Each is a single command, or a transaction with the versions of its watched keys. */
-function callsIn(session: Session, { steps, database }: CallsHead, words: Words): readonly CallAside[] {
+export function callsIn(
+  session: Session,
+  { steps, database }: CallsHead,
+  parts: readonly Uint8Array[],
+): readonly CallAside[] {
+  const words = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
   let end = 0;
   const next = (count: number): Words => words.slice(end, (end += count));
   return steps.map(({ words: lengths, watched }) => {

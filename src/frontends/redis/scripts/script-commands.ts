@@ -65,6 +65,18 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       if (runner.idle.length === 0) runner.prepare();
       return fetching?.then((isRead) => void (isRead || unfetched.add(words)));
     };
+    const bySource = Buffer.from(name.replace('sha', ''));
+    const withSource = (words: Words): Words | undefined => {
+      const text = words[1] ?? none;
+      try {
+        // Cache the script of an `EVAL` here too, since the client will send `EVALSHA` next.
+        const script = name.startsWith('evalsha') ? cache.find(optionOf(text)) : cache.add(text);
+        return script && [bySource, script.source, ...words.slice(2)];
+      } catch (error) {
+        if (error instanceof CommandError) return undefined;
+        throw error;
+      }
+    };
     const syntax = `${name} ${name.startsWith('evalsha') ? 'sha1' : 'script'} numkeys [key [arg ...]]`;
     const traits =
       `scripting ${isReadOnly ? (`readonly ${since} needs:script` as const) : (`write ${since}` as const)} noscript skip_monitor no_mandatory_keys stale` as const;
@@ -76,6 +88,7 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       // fetched.
       isAlone: isUnknown,
       prepare,
+      withSource,
       script: runningScripts(runner, callOf),
     });
   }

@@ -1,0 +1,62 @@
+/** Forwards an atomic update over HTTP to the worker of this node that is a replica of its key (replica/workers/worker-requests.ts). */
+
+import type { NodeId } from '../../../core/config.ts';
+import { keyBytes } from '../../../core/record/key-bytes.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import { clientLimits } from '../../client-limits.ts';
+import type { Store } from '../../execute-operation.ts';
+import { encodeRequest, httpService, relayAnswer, type RelayedExchange } from './home-exchange.ts';
+import type { KeyExchange } from './key-exchange.ts';
+import { keyIn, type RequestTarget } from './key-path.ts';
+
+/** The worker to forward a `/kv` request to; undefined unless the request is an atomic update that another worker should run. */
+export function findWorkerForRequest(
+  node: NodeApi,
+  { method, requestHeaders: headers }: KeyExchange,
+  { path }: RequestTarget,
+): NodeId | undefined {
+  if (node.workers === undefined || (method !== 'POST' && method !== 'PUT' && method !== 'DELETE'))
+    return undefined;
+  const key = keyIn(path);
+  if (key === undefined || headers['transfer-encoding'] !== undefined) return undefined;
+  const isConditional =
+    (headers['if-match'] ?? headers['if-none-match'] ?? headers['x-retry-of']) !== undefined;
+  if (method !== 'POST' && !isConditional && node.groupOf(key) === undefined) return undefined;
+  if (node.siblings.keys.has(keyBytes(key))) return undefined;
+  return findWorkerForKeys(node, [key], Number(headers['content-length'] ?? 0));
+}
+
+/** The worker that should run an update of these keys; undefined if they are not in one record, or the request is large. */
+export function findWorkerForKeys(
+  node: NodeApi,
+  keys: readonly Uint8Array[],
+  requestBytes: number,
+): NodeId | undefined {
+  const [record, ...others] = keys.map((key) => node.groupOf(key) ?? key);
+  if (record === undefined || !(requestBytes <= clientLimits.workerRequestBytesMax)) return undefined;
+  return others.every((other) => Buffer.compare(record, other) === 0)
+    ? node.workers?.workerFor(record)
+    : undefined;
+}
+
+/** Forwards a request and relays the reply. Resolves to false if the worker has declined the request, which must then run here. */
+export async function sendToWorker(
+  { node }: Store,
+  reply: RelayedExchange & Pick<KeyExchange, 'isGone'>,
+  {
+    worker,
+    target,
+    body,
+  }: { readonly worker: NodeId; readonly target: RequestTarget; readonly body: Uint8Array },
+): Promise<boolean> {
+  if (node.workers === undefined || reply.isGone) return false;
+  const content = encodeRequest(reply, target, body);
+  const answer = await node.workers.send(worker, {
+    service: httpService,
+    content,
+    updates: 1,
+    client: reply,
+  });
+  if (answer.kind !== 'declined') relayAnswer(reply, answer);
+  return answer.kind !== 'declined';
+}

@@ -1,0 +1,103 @@
+/**
+ * Runs the updates that another worker of this node forwards for one of its connections (update-router.ts). The sender has checked the
+ * permissions, and has found that the updates may run concurrently.
+ *
+ * The updates of a message get only as much memory as any connection has for its small replies. An update that needs more is declined
+ * before it changes anything. It then runs on the client's own worker, which knows whether the client reads its replies.
+ */
+
+import { StoreError } from '../../../core/errors.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { packed, unpacked } from '../../forwarded-content.ts';
+import { alwaysInTurn, ReplyAccount, Reservation } from '../../memory/reservation.ts';
+import { callsIn, encodedReplies, ForwardedSessions } from '../home/served-calls.ts';
+import { ReplyEncoder } from '../protocol/reply-encoder.ts';
+import type { Reply } from '../reply.ts';
+import type { EarlierWrites } from '../scripts/early-scripts.ts';
+import type { ServerView, Session } from '../session.ts';
+import { replyOfThrown } from '../store-replies.ts';
+import { updatesService, type ResultsHead, type UpdateResult, type UpdatesHead } from './updates-content.ts';
+
+const needsMemory = new StoreError(
+  'OVERLOADED',
+  'the command needs more memory than a forwarded command may use; nothing was changed',
+);
+const tooEarly = new StoreError(
+  'OVERLOADED',
+  'the script has to wait for the earlier writes of its connection',
+);
+
+/** Only the sender knows when the earlier writes have finished. */
+const earlierAtSender: EarlierWrites = { areRunning: () => true, finished: () => Promise.reject(tooEarly) };
+
+/** Registers the handler, if this node has other workers. `isSimulated` is that of `MeteredRequest`. */
+export function serveWorkerUpdates(server: ServerView, { isSimulated = false } = {}): void {
+  const encoder = new ReplyEncoder();
+  const sessions = new ForwardedSessions(server);
+  server.node.workers?.serve(updatesService, async (content, client) => {
+    const { head, parts } = unpacked<UpdatesHead>(content);
+    const { keyEvents } = server;
+    if (head.events !== (keyEvents.isOn ? keyEvents.flags : '')) {
+      const results = head.steps.map(() => 'declined' as const);
+      return packed<ResultsHead>({ head: { acknowledged: undefined, results }, parts: [] });
+    }
+    const session = sessions.open(head, client);
+    const reservation = new SmallReservation(session, head.steps.length);
+    const request: NonNullable<Session['request']> & { earlierWrites?: EarlierWrites | undefined } = {
+      reservation,
+      order: 0,
+      usedBytes: 0,
+      isSimulated,
+    };
+    session.request = request;
+    const running = callsIn(session, head, parts).map(({ run }, at) => {
+      request.earlierWrites = head.early.includes(at) ? earlierAtSender : undefined;
+      return run()
+        .catch((error: unknown) =>
+          error === needsMemory ? 'declined' : error === tooEarly ? 'too early' : replyOfThrown(error),
+        )
+        .finally(() => reservation.unfinished--);
+    });
+    const replies: Reply[] = [];
+    const results = (await Promise.all(running)).map((result, at): UpdateResult => {
+      if (typeof result === 'string') return result;
+      const items =
+        result.kind === 'array' && head.steps[at]?.watched !== undefined ? result.items : undefined;
+      for (const reply of items ?? [result]) replies.push(reply);
+      return items?.length ?? 'reply';
+    });
+    reservation.account.close();
+    const acknowledged = session.takeFewestHolders();
+    return packed<ResultsHead>({
+      head: { acknowledged, results },
+      parts: encodedReplies(encoder, replies, head),
+    });
+  });
+}
+
+/** A reservation that never waits for memory. It rejects with `needsMemory` instead. */
+class SmallReservation extends Reservation {
+  /** The number of updates that have no result yet. */
+  unfinished: number;
+  readonly #session: Session;
+  #isExhausted = false;
+
+  constructor(session: Session, updates: number) {
+    super(new ReplyAccount(session.server.replyBudget), alwaysInTurn);
+    this.#session = session;
+    this.unfinished = updates;
+  }
+
+  override cover(bytes: number): boolean {
+    return bytes <= clientLimits.replySmallBytesPerConnection && super.cover(bytes);
+  }
+
+  /** While an update is deferred, later updates are deferred too (memory/operation-meter.ts). Wait for all, so that none overtakes it. */
+  override async wait(): Promise<void> {
+    const { server, deferred } = this.#session;
+    while (!this.#isExhausted && this.unfinished > deferred.length)
+      await new Promise<void>((resolve) => server.after(1, resolve));
+    this.#isExhausted = true;
+    throw needsMemory;
+  }
+}

@@ -1,0 +1,264 @@
+/**
+ * Sends a connection's atomic updates to the worker of this node that is a replica of their record (replica/workers/worker-requests.ts).
+ *
+ * The updates of one tick share one message per worker. The updates of one record keep their order: while some are unanswered, a further
+ * one starts only if it joins them, in the same message or on this worker. Otherwise it waits, so a record's route never changes while it
+ * has updates in flight.
+ */
+
+import { setMaxListeners } from 'node:events';
+import { equalBytes } from '../../../core/bytes.ts';
+import type { NodeId } from '../../../core/config.ts';
+import { StoreError } from '../../../core/errors.ts';
+import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import type { WorkersApi } from '../../../replica/workers/worker-requests.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { packed, unpacked } from '../../forwarded-content.ts';
+import type { Call } from '../command.ts';
+import { encodeOperations, replyOfBytes } from '../home/sent-calls.ts';
+import { arrayReply, errorReply, type Reply } from '../reply.ts';
+import type { EarlierWrites } from '../scripts/early-scripts.ts';
+import type { Session, WatchedKey } from '../session.ts';
+import { replyOfThrownWrite } from '../store-replies.ts';
+import { updatesService, type ResultsHead, type UpdatesHead } from './updates-content.ts';
+
+/** A call or a transaction that needs consensus. */
+export interface RoutedUpdate {
+  /** The declared and the watched keys. */
+  readonly keys: readonly Buffer[];
+  readonly calls: readonly Call[];
+  /** Present only for a transaction. */
+  readonly watched?: readonly WatchedKey[];
+  readonly earlier?: EarlierWrites | undefined;
+  /** Runs the update on this worker. */
+  readonly runHere: () => Reply | Promise<Reply>;
+}
+
+/** Runs an update on the worker that suits it. Throws or rejects only if `runHere` does. */
+export function routeUpdate(
+  session: Session,
+  workers: WorkersApi,
+  update: RoutedUpdate,
+): Reply | Promise<Reply> {
+  const record = session.isFarAway ? undefined : findOnlyRecord(session, update.keys);
+  if (record === undefined) return update.runHere();
+  let router = routers.get(session);
+  if (router === undefined) routers.set(session, (router = new UpdateRouter(session, workers)));
+  return router.run(record, update);
+}
+
+/** The stored key of the record that holds all these keys; undefined if there is no such record. */
+function findOnlyRecord(session: Session, keys: readonly Buffer[]): Uint8Array | undefined {
+  let record: Uint8Array | undefined;
+  for (const key of keys) {
+    const stored = session.storedKeyOf(key);
+    const own = session.node.groupOf(stored) ?? stored;
+    if (record !== undefined && !equalBytes(record, own)) return undefined;
+    record = own;
+  }
+  return record;
+}
+
+const routers = new WeakMap<Session, UpdateRouter>();
+
+const { workerRequestBytesMax } = clientLimits;
+/** The heap that the receiver needs for each argument, apart from its bytes. */
+const argumentHeapBytes = 100;
+
+/** The unanswered updates of one record. */
+interface Route {
+  readonly name: string;
+  readonly record: Uint8Array;
+  running: number;
+  /** The message that carries the running updates; undefined if they were started on this worker. */
+  message: Message | undefined;
+  readonly waiting: Entry[];
+}
+
+interface Entry {
+  readonly update: RoutedUpdate;
+  readonly route: Route;
+  readonly resolve: (reply: Reply | Promise<Reply>) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+interface Message {
+  readonly worker: NodeId;
+  /** The updates, with calls that need nothing from this process. */
+  readonly updates: (Pick<RoutedUpdate, 'calls' | 'watched'> & { readonly entry: Entry })[];
+  bytes: number;
+}
+
+class UpdateRouter {
+  readonly #session: Session;
+  readonly #workers: WorkersApi;
+  /** Tells the other workers that the client has left, so that they may skip its queued updates. */
+  readonly #left: AbortSignal;
+  readonly #routes = new Map<string, Route>();
+  /** The messages that still take updates. */
+  readonly #open = new Map<NodeId, Message>();
+
+  constructor(session: Session, workers: WorkersApi) {
+    this.#session = session;
+    this.#workers = workers;
+    const leaving = new AbortController();
+    session.onLeave = () => leaving.abort();
+    // Each message in flight listens to the signal.
+    setMaxListeners(0, (this.#left = leaving.signal));
+  }
+
+  run(record: Uint8Array, update: RoutedUpdate): Promise<Reply> {
+    const name = keyText(keyBytes(record));
+    const route = this.#routes.get(name) ?? { name, record, running: 0, message: undefined, waiting: [] };
+    this.#routes.set(name, route);
+    return new Promise((resolve, reject) => {
+      if (route.waiting.push({ update, route, resolve, reject }) === 1) this.#startWaiting(route);
+    });
+  }
+
+  #startWaiting(route: Route): void {
+    const replica = this.#mayForward() ? this.#workers.workerFor(route.record) : undefined;
+    for (let entry = route.waiting[0]; entry !== undefined; entry = route.waiting[0]) {
+      const portable = replica === undefined ? undefined : this.#makePortable(entry.update);
+      const worker = portable && replica;
+      const isJoining =
+        worker === undefined
+          ? route.message === undefined
+          : route.message !== undefined && route.message === this.#open.get(worker);
+      if (route.running > 0 && !isJoining) return;
+      route.waiting.shift();
+      route.running++;
+      route.message = worker === undefined ? undefined : this.#openMessage(worker);
+      if (route.message === undefined || portable === undefined) void this.#runHere(entry);
+      else this.#add(route.message, entry, portable);
+    }
+  }
+
+  /**
+   * A tracking client must get the invalidations for its own writes before their replies, or with `NOLOOP` not at all. Only the local path
+   * knows what to do with a client that has left, and makes a request wait for reply memory.
+   */
+  #mayForward(): boolean {
+    const { server, isGone } = this.#session;
+    const isTracking = server.tracking.size > 0 && server.tracking.of(this.#session) !== undefined;
+    return !isTracking && !isGone && !server.replyBudget.isOverdrawn;
+  }
+
+  /** Returns the calls in a form that another worker can run, and their size. Returns undefined if the update must run here. */
+  #makePortable({
+    calls,
+  }: RoutedUpdate): { readonly calls: readonly Call[]; readonly bytes: number } | undefined {
+    const portable: Call[] = [];
+    let bytes = 0;
+    for (const { command, words } of calls) {
+      // Such a command is about this connection or process, or publishes a message that must not overtake the connection's others.
+      if (command.run !== undefined || command.isSentAhead === true) return undefined;
+      // `MONITOR` shows the commands that a script runs.
+      if (command.script !== undefined && this.#session.server.monitors.size > 0) return undefined;
+      const args = command.withSource === undefined ? words : command.withSource(words);
+      if (args === undefined) return undefined;
+      for (const { length } of args) bytes += length + argumentHeapBytes;
+      portable.push({ command, words: args });
+    }
+    return bytes > workerRequestBytesMax ? undefined : { calls: portable, bytes };
+  }
+
+  #openMessage(worker: NodeId): Message {
+    let message = this.#open.get(worker);
+    if (message === undefined) {
+      this.#open.set(worker, (message = { worker, updates: [], bytes: 0 }));
+      void this.#send(message);
+    }
+    return message;
+  }
+
+  #add(
+    message: Message,
+    entry: Entry,
+    { calls, bytes }: { readonly calls: readonly Call[]; readonly bytes: number },
+  ): void {
+    const { watched } = entry.update;
+    message.updates.push({ entry, calls, ...(watched && { watched }) });
+    message.bytes += bytes;
+    if (message.bytes > workerRequestBytesMax) this.#open.delete(message.worker);
+  }
+
+  /** Never rejects. */
+  async #send(message: Message): Promise<void> {
+    // Yield once, so that the rest of a pipeline joins the message.
+    await Promise.resolve();
+    if (this.#open.get(message.worker) === message) this.#open.delete(message.worker);
+    const entries = message.updates.map(({ entry }) => entry);
+    const results = await this.#exchange(message).catch((error: unknown) =>
+      entries.map(() => replyOfThrownWrite(error)),
+    );
+    for (const [at, entry] of entries.entries()) {
+      const result = results[at] ?? 'declined';
+      if (result === 'declined') void this.#runHere(entry);
+      else {
+        entry.resolve(result === 'too early' ? this.#runInOrder(entry) : result);
+        this.#finish(entry.route);
+      }
+    }
+  }
+
+  /** Resolves to one result for each update, or to none if the whole message was declined. */
+  async #exchange({ worker, updates }: Message): Promise<readonly (Reply | 'declined' | 'too early')[]> {
+    const session = this.#session;
+    const { keyEvents } = session.server;
+    const { head, parts } = encodeOperations(session, updates);
+    const early = updates.flatMap(({ entry }, at) =>
+      entry.update.earlier?.areRunning() === true ? [at] : [],
+    );
+    const events = keyEvents.isOn ? keyEvents.flags : '';
+    const content = packed<UpdatesHead>({ head: { ...head, events, early }, parts });
+    const answer = await this.#workers.send(worker, {
+      service: updatesService,
+      content,
+      updates: updates.length,
+      client: session,
+      signal: this.#left,
+    });
+    if (answer.kind === 'declined') return [];
+    if (answer.kind === 'unknown')
+      return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${answer.message}`));
+    const {
+      head: { acknowledged, results },
+      parts: encoded,
+    } = unpacked<ResultsHead>(answer.content);
+    if (results.length !== updates.length)
+      throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
+    if (acknowledged !== undefined) session.countHolders(acknowledged);
+    const declined = results.filter((result) => result === 'declined').length;
+    if (declined > 0) session.server.observer.count('redis.updates_handed_back', declined);
+    let end = 0;
+    return results.map((result) => {
+      if (result === 'reply') return replyOfBytes(encoded[end++] ?? new Uint8Array(0));
+      return typeof result === 'number'
+        ? arrayReply(encoded.slice(end, (end += result)).map(replyOfBytes))
+        : result;
+    });
+  }
+
+  /** Runs a discarded script again, once the earlier writes of its connection have finished. No other update of its key has started. */
+  async #runInOrder({ update, route }: Entry): Promise<Reply> {
+    await update.earlier?.finished();
+    return await this.run(route.record, { ...update, earlier: undefined });
+  }
+
+  async #runHere({ update, route, resolve, reject }: Entry): Promise<void> {
+    try {
+      // Await even a synchronous error, since `#finish` must not run inside `#startWaiting`.
+      resolve(await (async () => await update.runHere())());
+    } catch (error) {
+      reject(error);
+    }
+    this.#finish(route);
+  }
+
+  #finish(route: Route): void {
+    if (--route.running > 0) return;
+    if (route.waiting.length > 0) this.#startWaiting(route);
+    else this.#routes.delete(route.name);
+  }
+}

@@ -1,0 +1,210 @@
+/**
+ * Forwards an atomic update to the worker of this node that is a replica of its key. That worker can use the fast path, and it batches the
+ * updates of a hot key that the node's workers would otherwise contend for. Nothing is forwarded to another node (decision 0037).
+ *
+ * An update is sent at most once. If the replica dies or falls silent, the outcome is unknown. If the replica declines the update, it has
+ * not run there and never will, so the sender runs it itself. The RPCs are not tied to a placement epoch, because an update survives a
+ * change of epoch on the worker that runs it.
+ */
+
+import type { NodeConfig, NodeId } from '../../core/config.ts';
+import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
+import { sleep, type Clock } from '../../ports/clock.ts';
+import type { Observer } from '../../ports/observer.ts';
+import type { PeerIdentity, Transport } from '../../ports/transport.ts';
+import { everyEpoch } from '../../protocol/channel-messages.ts';
+import type { ForwardEnd, ForwardRequest } from '../../protocol/forward-messages.ts';
+import type { MessageHeader } from '../../protocol/message-frame.ts';
+import type { Reply } from '../../protocol/messages.ts';
+import {
+  ForwardedRequests,
+  type ForwardAnswer,
+  type ForwardedRequest,
+  type ForwardService,
+  type LifeOfPeer,
+} from '../peers/forwarded-requests.ts';
+import type { PeerHealth } from '../peers/peer-health.ts';
+import type { PeerSuspicion } from '../peers/peer-suspicion.ts';
+import { RemoteCalls } from '../peers/remote-calls.ts';
+import { regionLimits } from '../regions/region-limits.ts';
+import type { WaitingClient } from '../requests/admission-gate.ts';
+import type { Standstill } from '../requests/stall-detector.ts';
+
+/** A declined request has changed nothing. */
+export type WorkerAnswer =
+  | Exclude<ForwardAnswer, { readonly kind: 'refused' }>
+  | { readonly kind: 'declined' };
+
+export interface WorkerRequest extends ForwardedRequest {
+  /** The number of updates in the request. */
+  readonly updates: number;
+  readonly client: WaitingClient;
+}
+
+/** The frontends' interface for forwarding updates to another worker of this node. */
+export interface WorkersApi {
+  /** The worker that should run an update of this stored key; undefined if this worker should. */
+  workerFor(key: Uint8Array): NodeId | undefined;
+  /** Runs a request on `worker`, at most once. Never rejects. */
+  send(worker: NodeId, request: WorkerRequest): Promise<WorkerAnswer>;
+  /** Registers the handler for the requests that other workers forward to `service`. */
+  serve(service: string, carryOut: ForwardService): void;
+}
+
+interface WorkerRequestsOptions {
+  readonly incarnation: number;
+  readonly serialStart: number;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly clockReading: () => HlcTime;
+  readonly observer: Observer;
+  readonly health: PeerHealth;
+  readonly suspicion: Pick<PeerSuspicion, 'isSuspect'>;
+  readonly terms: () => { readonly config: NodeConfig; readonly placement: { readonly level: number } };
+  readonly replicasOf: (key: Uint8Array) => readonly NodeId[];
+  readonly standstill: () => Pick<Standstill, 'endsRead' | 'isLeftBehind'>;
+}
+
+/**
+ * A request that has been in transit for longer is declined. Its client may have given up, and written a newer value elsewhere; only the
+ * sender can tell. The limit equals the shortest stall that a worker detects for its own clients.
+ */
+const transitMsMax = 250;
+/** How long a stopping worker waits for the forwarded updates that it is running. */
+const drainMsMax = 2_000;
+
+const declined = { kind: 'declined' } as const;
+const refusal = { kind: 'refused', code: 'NOT_READY', message: 'the worker declined the request' } as const;
+
+export class WorkerRequests implements WorkersApi {
+  readonly #options: WorkerRequestsOptions;
+  readonly #calls: RemoteCalls;
+  readonly #requests: ForwardedRequests;
+  /** The other workers of this node, as of one configuration. */
+  #known: { readonly config: NodeConfig; readonly workers: ReadonlySet<NodeId> } | undefined;
+  /** The number of requests from other workers that have no reply yet. */
+  #serving = 0;
+  #isStopping = false;
+  #onIdle: (() => void) | undefined;
+
+  constructor(options: WorkerRequestsOptions) {
+    const { health, transport, clock, clockReading, incarnation } = options;
+    this.#options = options;
+    this.#calls = new RemoteCalls({
+      ...{ transport, clock, clockReading, incarnation, epoch: everyEpoch },
+      peerIncarnation: (peer) => health.incarnationOf(peer),
+    });
+    this.#requests = new ForwardedRequests({
+      ...options,
+      name: 'workers',
+      ask: (peer, request, timeoutMs, onResult) => this.#calls.ask([peer], request, timeoutMs, onResult),
+    });
+  }
+
+  workerFor(key: Uint8Array): NodeId | undefined {
+    const { config, placement } = this.#options.terms();
+    if (placement.level < levelFor.workerForwarding) return undefined;
+    const replicas = this.#options.replicasOf(key);
+    if (replicas.includes(config.id)) return undefined;
+    const workers = this.#workers;
+    return replicas.find((replica) => workers.has(replica) && this.#isHealthy(replica));
+  }
+
+  async send(worker: NodeId, request: WorkerRequest): Promise<WorkerAnswer> {
+    const { observer, standstill } = this.#options;
+    // After a stall, the request may come from a client that has long given up. The local path refuses such a request.
+    const reading = standstill().endsRead();
+    if (reading !== undefined) await reading;
+    const answer = standstill().isLeftBehind(request.client)
+      ? 'not sent'
+      : await this.#requests.sendTo(worker, request);
+    if (answer === 'not sent' || answer.kind === 'refused') {
+      observer.count('workers.declined', request.updates);
+      return declined;
+    }
+    observer.count(answer.kind === 'answered' ? 'workers.forwarded' : 'workers.unknown', request.updates);
+    return answer;
+  }
+
+  serve(service: string, carryOut: ForwardService): void {
+    this.#requests.serve(service, carryOut);
+  }
+
+  /** Serves a request that has been in transit for `ageMs`. `send` returns false if the transport has dropped the reply. */
+  answer(
+    from: PeerIdentity,
+    request: ForwardRequest | ForwardEnd,
+    ageMs: number,
+    send: (reply: Reply) => boolean,
+  ): void {
+    const isCurrent = this.#options.terms().placement.level >= levelFor.workerForwarding;
+    const isWelcome = isCurrent && !this.#isStopping && ageMs <= transitMsMax && this.#workers.has(from.id);
+    const replying = this.#requests.answer(from, request, isWelcome ? undefined : refusal);
+    if (replying !== undefined) void this.#reply(from, replying, send);
+  }
+
+  /** The request is never resent, so a reply that finds the send queue full is retried. */
+  async #reply(to: PeerIdentity, replying: Promise<Reply>, send: (reply: Reply) => boolean): Promise<void> {
+    this.#serving++;
+    const reply = await replying;
+    for (let tries = 1; !send(reply.kind === 'refused' ? declined : reply); tries++) {
+      if (tries === regionLimits.homeAnswerTries || !this.#isUp(to.id)) break;
+      await sleep(this.#options.clock, regionLimits.homeAnswerPauseMs);
+    }
+    if (--this.#serving === 0) this.#onIdle?.();
+  }
+
+  onReply(from: PeerIdentity, header: MessageHeader, reply: Reply): void {
+    this.#calls.onReply(from, header, reply.kind === 'declined' ? refusal : reply);
+  }
+
+  onDisconnected(peer: LifeOfPeer): void {
+    this.#calls.onDisconnected(peer);
+    this.#requests.lost(peer);
+  }
+
+  /** Stops waiting for workers that count as down. A frozen process keeps its connections open. */
+  abandonSilentWorkers(): void {
+    for (const id of this.#workers) {
+      const incarnation = this.#options.health.incarnationOf(id);
+      if (incarnation !== undefined && !this.#isUp(id)) this.#calls.onDisconnected({ id, incarnation });
+    }
+  }
+
+  /** Declines further requests, and lets the running ones finish, so that stopping a worker leaves no outcome unknown. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    if (this.#serving > 0) {
+      await new Promise<void>((resolve) => {
+        const cancel = this.#options.clock.startTimer(drainMsMax, resolve);
+        this.#onIdle = () => resolve(cancel());
+      });
+    }
+    this.#calls.stop();
+  }
+
+  get #workers(): ReadonlySet<NodeId> {
+    const { config } = this.#options.terms();
+    if (this.#known?.config !== config) {
+      const own = config.members.find(({ id }) => id === config.id)?.node;
+      const others = config.members.filter(
+        ({ id, node }) => node !== undefined && node === own && id !== config.id,
+      );
+      this.#known = { config, workers: new Set(others.map(({ id }) => id)) };
+    }
+    return this.#known.workers;
+  }
+
+  #isUp(worker: NodeId): boolean {
+    return this.#options.health.isUp(worker, this.#options.clock.monotonicNow());
+  }
+
+  /** A worker that cannot store records would have to run the update as a non-replica does. */
+  #isHealthy(worker: NodeId): boolean {
+    const { health, suspicion } = this.#options;
+    if (!this.#isUp(worker) || suspicion.isSuspect(worker)) return false;
+    const condition = health.conditionOf(worker);
+    return condition !== undefined && condition.takesRecords && condition.hasSlowDisk !== true;
+  }
+}

@@ -1,0 +1,291 @@
+/** An atomic update runs on the worker of its node that is a replica of the key. */
+
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { test } from 'node:test';
+
+import { murmur3 } from '../../src/core/ring/partitioner.ts';
+import { decodeMessage } from '../../src/protocol/message-codec.ts';
+import type { SimNode } from '../../src/sim/sim-node.ts';
+import { pushedTo, SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
+import {
+  apiOf,
+  bytes,
+  kill,
+  playOnStage,
+  second,
+  type Stage,
+  type StageOptions,
+} from '../support/replica/stage-harness-contract.ts';
+
+interface Workers extends Stage {
+  /** The workers of the first node. */
+  readonly workers: readonly SimNode[];
+  readonly connect: (worker: SimNode) => SimulatedRedisClient;
+  /** The sum of a counter over all running members. */
+  readonly count: (name: string) => number;
+}
+
+function withWorkers(
+  workers: number,
+  options: StageOptions,
+  story: (stage: Workers) => Promise<void>,
+): Promise<void> {
+  return playOnStage({ nodes: 3 * workers, workers, groups: ['{}'], ...options }, async (stage) => {
+    const redis = new SimulatedRedis(stage.world);
+    const connect = (worker: SimNode): SimulatedRedisClient =>
+      redis.connect(worker) ?? assert.fail('the worker is down');
+    const own = stage.nodes.slice(0, workers);
+    for (const worker of own) connect(worker);
+    const count = (name: string): number =>
+      stage.nodes.reduce((sum, { api }) => sum + (api?.counters()[name] ?? 0), 0);
+    await story({ ...stage, workers: own, connect, count });
+  });
+}
+
+interface Pair extends Workers {
+  /** The worker that is a replica of the key. */
+  readonly replica: SimNode;
+  /** The other worker, and a client of it. */
+  readonly other: SimNode;
+  readonly client: SimulatedRedisClient;
+}
+
+function withPair(
+  key: string,
+  story: (stage: Pair) => Promise<void>,
+  options: StageOptions = {},
+): Promise<void> {
+  return withWorkers(2, options, async (stage) => {
+    const { owners } = stage.node(1).placementOf(bytes(key));
+    const replica = stage.workers.find(({ id }) => owners.includes(id));
+    const other = stage.workers.find((worker) => worker !== replica);
+    assert.ok(replica !== undefined && other !== undefined);
+    await story({ ...stage, replica, other, client: stage.connect(other) });
+  });
+}
+
+/** Sends `INCR`s through 64 connections to all workers of one node. The round trip takes 0.4 ms, and an fsync 1 ms. */
+async function increment(
+  stage: Workers,
+  total: number,
+  keyOf: (at: number) => string,
+): Promise<{ perSecond: number; prepares: number }> {
+  const { world, cluster, workers, connect, count } = stage;
+  cluster.network.conditions = { ...cluster.network.conditions, delayMicrosMin: 180, delayMicrosMax: 220 };
+  for (const node of cluster.nodes)
+    node.latency = { operationMicrosMax: 1, syncMicrosMin: 900, syncMicrosMax: 1_100 };
+  const before = count('agreement.rounds');
+  let sent = 0;
+  const run = async (number: number): Promise<void> => {
+    const client = connect(workers[number % workers.length] ?? assert.fail());
+    await world.sleep(1 + world.random.below(1_000));
+    while (sent < total) assert.equal(typeof (await client.ask(`INCR ${keyOf(sent++)}`)), 'number');
+  };
+  const tookMs = await stage.timeMs(() =>
+    Promise.all(Array.from({ length: 64 }, (_, number) => run(number))),
+  );
+  return { perSecond: (1_000 * total) / tookMs, prepares: count('agreement.rounds') - before };
+}
+
+test('with 8 workers, few updates need a prepare phase, and a hot counter keeps 0.4 of its rate', async (t) => {
+  const total = 2_000;
+  const rates: number[] = [];
+  for (const workers of [1, 8]) {
+    await withWorkers(workers, {}, async (stage) => {
+      const { prepares } = await increment(stage, total, (at) => `count:${(at * 7) % 1_000}`);
+      assert.ok(prepares <= 0.05 * total, `${prepares} prepare phases`);
+      const { perSecond } = await increment(stage, total, () => 'hot');
+      assert.equal(await stage.connect(stage.machine(1)).ask('GET hot'), String(total));
+      t.diagnostic(
+        `${workers} workers: ${prepares} prepare phases in ${total} updates; hot counter ${Math.round(perSecond)}/s`,
+      );
+      rates.push(perSecond);
+    });
+  }
+  const [ofOne = 0, ofEight = 0] = rates;
+  assert.ok(ofEight >= 0.4 * ofOne, `${ofEight} against ${ofOne} updates a second`);
+});
+
+test('commands, scripts and transactions on one key group are forwarded, and reads and blocking commands are not', () =>
+  withPair('{q}a', async ({ client, count, connect, replica }) => {
+    const script = 'return(redis.call([[incrby]],KEYS[1],ARGV[1]))';
+    const sha = createHash('sha1').update(script).digest('hex');
+    const expect = async (request: string, reply: unknown, forwarded: number): Promise<void> => {
+      const before = count('workers.forwarded');
+      assert.deepEqual(await client.ask(request), reply, request);
+      assert.equal(count('workers.forwarded') - before, forwarded, request);
+    };
+    await expect('SET {q}a 1', 'OK', 1);
+    await expect('INCRBY {q}a 9007199254740990', 2 ** 53 - 1, 1);
+    await expect(`EVAL ${script} 1 {q}n 2`, 2, 1);
+    await expect(`EVALSHA ${sha} 1 {q}n 3`, 5, 1);
+    await expect('RPUSH {q}list x y', 2, 1);
+    await expect('LMPOP 1 {q}list LEFT', ['{q}list', ['x']], 1);
+    await expect('BLPOP {q}list 1', ['{q}list', 'y'], 0);
+    await expect('GET {q}n', '5', 0);
+    for (const isDisturbed of [false, true]) {
+      await expect('WATCH {q}n', 'OK', 0);
+      if (isDisturbed) await connect(replica).ask('INCR {q}n');
+      for (const request of ['MULTI', 'INCR {q}n', 'GET {q}n']) await client.ask(request);
+      await expect('EXEC', isDisturbed ? null : [6, '6'], 1);
+    }
+    assert.equal(count('workers.declined'), 0);
+  }));
+
+test('nothing is forwarded by a replica, by a tracking client, or for keys in several records', () =>
+  withPair('k', async ({ client, connect, replica, count }) => {
+    assert.equal(await connect(replica).ask('INCR k'), 1);
+    assert.equal(await client.ask('RENAME k other'), 'OK');
+    await client.ask('HELLO 3');
+    const pushed = pushedTo(client);
+    assert.equal(await client.ask('CLIENT TRACKING ON BCAST NOLOOP'), 'OK');
+    assert.equal(await client.ask('INCR k'), 1);
+    assert.deepEqual([count('workers.served'), pushed], [0, []]);
+  }));
+
+test('a forwarded update counts for WAIT, and runs in the selected database', () =>
+  withPair('k', async ({ client, count }) => {
+    await client.ask('INCR k');
+    assert.ok((client.session.takeFewestHolders() ?? 0) >= 2);
+    await client.ask('SELECT 3');
+    for (let at = 0; at < 10; at++) assert.equal(await client.ask(`INCR k${at}`), 1);
+    assert.ok(count('workers.forwarded') > 1);
+    assert.equal(await client.ask('DBSIZE'), 10);
+  }));
+
+test('a keyspace event is raised even right after the events were enabled', () =>
+  withPair('k', async ({ client, connect, other, world }) => {
+    const listener = connect(other);
+    const pushed = pushedTo(listener);
+    await listener.ask('SUBSCRIBE __keyevent@0__:incrby');
+    await client.ask('CONFIG SET notify-keyspace-events EA');
+    for (let round = 0; round < 2; round++) {
+      await client.ask('INCR k');
+      await world.sleep(second);
+    }
+    assert.equal(pushed.filter(([kind]) => kind === 'message').length, 2);
+  }));
+
+test('the updates of one tick share a message, and later ones keep their order on a network that reorders', () =>
+  withPair('k', async ({ client, cluster, count, world }) => {
+    const first = await Promise.all(Array.from({ length: 50 }, () => client.ask('INCR k')));
+    assert.deepEqual([count('workers.served'), count('workers.forwarded')], [1, 50]);
+    cluster.network.conditions = {
+      ...cluster.network.conditions,
+      delayMicrosMax: 3_000,
+      reorderPerMillion: 300_000,
+      duplicatePerMillion: 300_000,
+    };
+    const later: Promise<unknown>[] = [];
+    while (later.length < 100) {
+      later.push(client.ask('INCR k'));
+      await world.sleep(100);
+    }
+    assert.deepEqual(
+      [...first, ...(await Promise.all(later))],
+      Array.from({ length: 150 }, (_, at) => at + 1),
+    );
+    assert.equal(await client.ask('GET k'), '150');
+  }));
+
+test('an update that must run locally waits for the forwarded updates of its key, and the reverse', () =>
+  withPair('k', async ({ client, slowDown, nodes, replica, count }) => {
+    await client.ask('SADD k 0');
+    slowDown(nodes.indexOf(replica) + 1, 20);
+    const tooMany = Array.from({ length: 11_000 }, () => '1').join(' ');
+    const replies = await Promise.all(
+      ['SADD k 1', `SREM k ${tooMany}`, 'SADD k 1'].map((request) => client.ask(request)),
+    );
+    assert.deepEqual([replies, count('workers.forwarded')], [[1, 1, 1], 3]);
+  }));
+
+test('an update with a large reply changes nothing on the replica, and runs locally before the later ones', () =>
+  withPair('k', async ({ client, cluster }) => {
+    const element = 'x'.repeat(20_000);
+    for (let at = 0; at < 30; at++) await client.ask(`RPUSH k ${element}`);
+    let frameBytesMax = 0;
+    cluster.network.beforeSend = (_, frame) => {
+      const message = decodeMessage(frame, murmur3);
+      if (message.type === 'reply' && message.reply.kind === 'forwarded')
+        frameBytesMax = Math.max(frameBytesMax, frame.length);
+    };
+    const replies = await Promise.all(
+      ['RPUSH k a', 'LPOP k 20', 'RPUSH k b'].map((request) => client.ask(request)),
+    );
+    assert.deepEqual(replies, [31, Array.from({ length: 20 }, () => element), 12]);
+    assert.equal(await client.ask('LLEN k'), 12);
+    assert.ok(frameBytesMax > 0 && frameBytesMax < 1_000, `a response of ${frameBytesMax} bytes`);
+  }));
+
+test('an update is never resent if its worker dies, and the next one runs locally', () =>
+  withPair('k', async ({ client, cluster, replica, world, count }) => {
+    assert.equal(await client.ask('INCR k'), 1);
+    cluster.network.beforeSend = (from, frame) => {
+      const message = decodeMessage(frame, murmur3);
+      if (from !== replica.id || message.type !== 'request' || message.request.kind !== 'put') return;
+      cluster.network.beforeSend = undefined;
+      world.scheduler.after(1, () => kill(replica));
+    };
+    assert.match(String(await client.ask('INCR k')), /UNKNOWN outcome unknown/);
+    assert.equal(count('workers.unknown'), 1);
+    assert.match(String(await client.ask('INCR k')), /^[23]$/);
+    assert.equal(count('workers.forwarded'), 1);
+  }));
+
+test('a frozen worker is given up, and does not run the update when it resumes', () =>
+  withPair('k', async (stage) => {
+    const { client, replica, world } = stage;
+    assert.equal(await client.ask('INCR k'), 1);
+    replica.scope?.pause();
+    const tookMs = await stage.timeMs(async () =>
+      assert.match(String(await client.ask('INCR k')), /UNKNOWN /),
+    );
+    assert.ok(tookMs < 5_000, `${tookMs} ms`);
+    assert.equal(await client.ask('SET k 100'), 'OK');
+    replica.scope?.resume();
+    await world.sleep(5 * second);
+    assert.equal(await client.ask('GET k'), '100');
+  }));
+
+test('an update that has waited for a stalled worker is declined, and runs once', () =>
+  withPair('k', async ({ client, replica, world, count }) => {
+    replica.scope?.pause();
+    const reply = client.ask('INCR k');
+    await world.sleep(0.4 * second);
+    replica.scope?.resume();
+    assert.deepEqual([await reply, count('workers.declined')], [1, 1]);
+  }));
+
+test('a worker that has stalled does not forward the update of a client that has left meanwhile', () =>
+  withPair('k', async ({ client, connect, other, world, count }) => {
+    const staying = connect(other);
+    other.scope?.pause();
+    await world.sleep(0.4 * second);
+    const replies = [client.ask('INCRBY k 100'), staying.ask('INCR k')];
+    other.scope?.resume();
+    await world.sleep(1_000);
+    client.close();
+    await Promise.all(replies);
+    assert.deepEqual([await staying.ask('GET k'), count('workers.forwarded')], ['1', 1]);
+  }));
+
+test('a suspected worker gets no updates', () =>
+  withPair('k', async ({ client, cluster, nodes, other, replica, slowDown, count }) => {
+    slowDown(nodes.indexOf(replica) + 1, 200);
+    const isSuspect = (): boolean =>
+      apiOf(other)
+        .peers()
+        .some(({ id, up, suspect }) => id === replica.id && up && suspect);
+    assert.ok(await cluster.waitUntil(isSuspect, 60 * second));
+    assert.deepEqual([await client.ask('INCR k'), count('workers.served')], [1, 0]);
+  }));
+
+test('a worker that is stopped finishes the updates that it has begun', () =>
+  withPair('k', async ({ client, cluster, replica, count }) => {
+    replica.latency = { operationMicrosMax: 1, syncMicrosMin: 100_000, syncMicrosMax: 100_001 };
+    const reply = client.ask('INCR k');
+    assert.ok(await cluster.waitUntil(() => count('workers.served') === 1, second));
+    await replica.stop();
+    assert.deepEqual([await reply, await client.ask('INCR k')], [1, 2]);
+  }));
