@@ -27,7 +27,8 @@ test('a client that blocks in the home region gets its element, or learns that t
     const cutMicros = world.scheduler.nowMicros;
     regions.cut();
     assert.match(String(await next), /^-UNKNOWN /);
-    assert.equal(us.nodes[0]?.api?.readiness().write, false);
+    // The other nodes of the home region may count as down a heartbeat later.
+    assert.ok(await us.waitUntil(() => us.nodes[0]?.api?.readiness().write === false, second));
     assert.ok(world.scheduler.nowMicros - cutMicros < 4 * second);
     assert.match(String(await near.ask('INCR n')), /^-TRYAGAIN /);
     // Nothing is popped for a client that can't receive it.
