@@ -69,7 +69,7 @@ export class RecordsOfRequest {
    * error, so this flag records it too.
    */
   isTooEarly = false;
-  readonly #mayHaveOthers: boolean;
+  readonly mayHaveOthers: boolean;
   #ofGroups: Map<string, GroupOfRequest> | undefined;
   #ofFirst: GroupOfRequest | undefined;
 
@@ -78,7 +78,7 @@ export class RecordsOfRequest {
     this.key = key;
     this.group = groups.groupOf(key);
     this.record = this.group ?? key;
-    this.#mayHaveOthers = records === 'any';
+    this.mayHaveOthers = records === 'any';
   }
 
   /** Whether the first key has joined a group since the request started. The request must then restart. */
@@ -105,7 +105,7 @@ export class RecordsOfRequest {
   groupOf(key: Uint8Array): GroupOfRequest | undefined {
     const group = key === this.key ? this.group : this.groups.groupOf(key);
     if (equalBytes(group ?? key, this.record)) return group && (this.#ofFirst ??= this.#groupNamed(group));
-    if (!this.#mayHaveOthers) throw ofNoGroup(key);
+    if (!this.mayHaveOthers) throw ofNoGroup(key);
     this.hasOthers = true;
     return group && this.#groupNamed(group);
   }
@@ -177,12 +177,17 @@ export class KeysInRecords {
 
   #changesOf(changes: readonly KeyChange[], dot: Dot): readonly KeyChange[] {
     const request = this.#request;
-    const groups = changes.map(({ key }) => request.groupOf(key));
-    if (request.group === undefined && !request.hasOthers) return changes;
+    // Looking up a key's group also sets `hasOthers`.
+    for (const { key } of changes) request.groupOf(key);
+    return request.group === undefined && !request.hasOthers ? changes : this.#changesOfRecords(changes, dot);
+  }
+
+  #changesOfRecords(changes: readonly KeyChange[], dot: Dot): readonly KeyChange[] {
+    const request = this.#request;
     const ofRecords: KeyChange[] = [];
     const ofGroups = new Map<GroupOfRequest, KeyChange[]>();
-    for (const [at, moved] of changes.entries()) {
-      const group = groups[at];
+    for (const moved of changes) {
+      const group = request.groupOf(moved.key);
       const each = request.hasOthers ? this.#atHome(moved, group?.record ?? moved.key) : moved;
       if (group === undefined) ofRecords.push(each);
       else if (ofGroups.get(group)?.push(each) === undefined) ofGroups.set(group, [each]);

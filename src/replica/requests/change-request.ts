@@ -130,9 +130,9 @@ export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' 
    * True if the new version's timestamp must exceed every timestamp that this node has seen, on any key. By default it only has to exceed
    * the timestamp of this key's current version.
    */
-  readonly isLatest?: boolean;
+  readonly isLatest?: boolean | undefined;
   /** True if the record is written under a new ballot even if nothing changes. The value keeps its original write time. */
-  readonly isRewrite?: boolean;
+  readonly isRewrite?: boolean | undefined;
   /**
    * Extra time, beyond the timeout, for finding out whether an unconfirmed update was applied. After that, the outcome is `unknown`.
    * Defaults to 0.

@@ -1,0 +1,150 @@
+/**
+ * The key group layer for reads and plain writes. Requests for ungrouped keys pass on to the coordinator unchanged. The reads of one group
+ * share a read of its record, and its writes share an atomic update (group-writes.ts).
+ */
+
+import type { GroupKeys } from '../../core/groups/group-keys.ts';
+import { MissingPages } from '../../core/pages/page-tree.ts';
+import { copyOf, keyBytes, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
+import type { NodeApi } from '../node-api.ts';
+import { PagesBehind, restIsAway, withPages } from '../pages/tree-pages.ts';
+import type { ClientRequest, ClientRequests, ReadRequest, WriteRequest } from '../requests/client-request.ts';
+import type { ReadMemory, ReadOutcome, RequestOptions } from '../requests/request-outcomes.ts';
+import { refusalOf } from '../requests/version-check.ts';
+import type { GroupWrites } from './group-writes.ts';
+import type { KeysRead, readTogether } from './snapshot-read.ts';
+
+export interface GroupedRequestsOptions {
+  /** The next layer. */
+  readonly ungrouped: () => ClientRequests;
+  readonly keys: Pick<GroupKeys, 'isAny'>;
+  readonly writes: GroupWrites;
+  readonly groupOf: (key: KeyBytes) => Uint8Array | undefined;
+  readonly readKeys: (request: Parameters<NodeApi['readTogether']>[0]) => ReturnType<typeof readTogether>;
+}
+
+interface OfGroup<Request> {
+  /** The key of the group's record. */
+  readonly group: Uint8Array;
+  readonly requests: Request[];
+}
+
+/** The reads of one group share their B+tree pages, without a reservation, up to this many bytes per read. */
+const sharedPageBytesPerRead = 64 * 1024;
+
+export class GroupedRequests implements ClientRequests {
+  readonly #options: GroupedRequestsOptions;
+
+  constructor(options: GroupedRequestsOptions) {
+    this.#options = options;
+  }
+
+  get(reads: readonly ReadRequest[]): void {
+    const { others, ofGroups } = this.#split(reads, ({ options }) => hasOwnQuorum(options));
+    if (others.length > 0) this.#options.ungrouped().get(others);
+    for (const { requests } of ofGroups) void this.#answer(requests);
+  }
+
+  put(writes: readonly WriteRequest[]): void {
+    const { others, ofGroups } = this.#split(writes, () => false);
+    if (others.length > 0) this.#options.ungrouped().put(others);
+    for (const { group, requests } of ofGroups) this.#options.writes.add(group, requests);
+  }
+
+  flushAfter(work: () => void): void {
+    this.#options.ungrouped().flushAfter(work);
+  }
+
+  /** Splits requests into one batch per key group, and `others` for ungrouped keys. A request that matches `isAlone` gets its own batch. */
+  #split<Request extends ClientRequest<never>>(
+    requests: readonly Request[],
+    isAlone: (request: Request) => boolean,
+  ): { readonly others: readonly Request[]; readonly ofGroups: Iterable<OfGroup<Request>> } {
+    if (!this.#options.keys.isAny) return { others: requests, ofGroups: [] };
+    const ofGroups = new Map<string, OfGroup<Request>>();
+    const others = requests.filter((request, index) => {
+      const group = this.#options.groupOf(request);
+      if (group === undefined) return true;
+      const name = keyText(keyBytes(group)) + (isAlone(request) ? `\0${index}` : '');
+      const known = ofGroups.get(name);
+      if (known === undefined) ofGroups.set(name, { group: copyOf(group), requests: [request] });
+      else known.requests.push(request);
+      return false;
+    });
+    return { others, ofGroups: ofGroups.values() };
+  }
+
+  /** Serves several reads of one group with a single read of the group's record. Never rejects. */
+  async #answer(reads: readonly ReadRequest[]): Promise<void> {
+    let outcomes: readonly ReadOutcome[];
+    try {
+      outcomes = await this.#readAll(reads);
+    } catch (error) {
+      const problem = { kind: 'unavailable', ...refusalOf(error), answered: 0, required: 0 } as const;
+      outcomes = reads.map(() => problem);
+    }
+    for (const [index, request] of reads.entries()) {
+      const outcome = outcomes[index];
+      if (outcome !== undefined) request.onOutcome(outcome);
+    }
+  }
+
+  async #readAll(reads: readonly ReadRequest[]): Promise<readonly ReadOutcome[]> {
+    const [first] = reads;
+    if (first === undefined) return [];
+    const isOfOne = first.client !== undefined && reads.every(({ client }) => client === first.client);
+    const view = await this.#options.readKeys({
+      ...first.options,
+      key: keyOf(first),
+      memory: reads.length === 1 ? first.memory : undefined,
+      ...(isOfOne ? { client: first.client } : {}),
+    });
+    if (view.kind === 'unavailable') return reads.map(() => view);
+    const { pages, answered, required } = view;
+    let refusal: ReturnType<ReadMemory['admit']>;
+    let isLarge = false;
+    const load = async (): Promise<boolean> => {
+      const bytes = pages?.bytes ?? 0;
+      isLarge = bytes > sharedPageBytesPerRead * reads.length;
+      if (isLarge && reads.length === 1) refusal = first.memory?.admit(first.token, bytes);
+      return (!isLarge || (reads.length === 1 && refusal === undefined)) && (await pages?.load()) === true;
+    };
+    const found = await withPages(pages && new PagesBehind(() => pages.isLacking, load), () =>
+      reads.map((request) => keyIn(view, keyOf(request))),
+    );
+    if (found !== undefined) return found.result;
+    // Large values are read one by one, so that each client reserves the memory for its own.
+    if (isLarge && reads.length > 1)
+      return (await Promise.all(reads.map((read) => this.#readAll([read])))).flat();
+    return reads.map(() => ({
+      kind: 'unavailable' as const,
+      ...(refusal ?? restIsAway),
+      answered,
+      required,
+    }));
+  }
+}
+
+/** Whether a read overrides the default quorum or timeout. */
+function hasOwnQuorum({ r, timeoutMs }: RequestOptions = {}): boolean {
+  return r !== undefined || timeoutMs !== undefined;
+}
+
+/**
+ * Looks up a key in a snapshot of its group. If a B+tree page is not loaded, the caller must load the page and call this function again.
+ */
+function keyIn({ held: valueOf, pagesOf, answered, required }: KeysRead, key: Uint8Array): ReadOutcome {
+  try {
+    const held = valueOf(key);
+    if (held === undefined) return { kind: 'missing', digest: undefined, answered, required };
+    const { value, contentType, expiresAtMs, dot } = held;
+    const version = { value, contentType, expiresAtMs, dot, tombstone: false, checksum: 0 };
+    const pages = pagesOf(held);
+    if (pages === undefined) return { kind: 'found', version, answered, required };
+    return { kind: 'found', version: { ...version, isTree: true }, pages, answered, required };
+  } catch (error) {
+    if (error instanceof MissingPages)
+      return { kind: 'unavailable' as const, ...restIsAway, answered, required };
+    return { kind: 'unavailable', ...refusalOf(error), answered, required };
+  }
+}
