@@ -33,9 +33,13 @@ export class SystemClock implements Clock {
   }
 
   startTimer(delayMs: number, callback: () => void): CancelTimer {
-    if (delayMs > 0 && delayMs <= queuedDelayMsMax) {
-      return this.#queueOf(Math.ceil(delayMs)).start(callback);
-    }
+    const isQueued = delayMs > 0 && delayMs <= queuedDelayMsMax;
+    return isQueued
+      ? this.#queueOf(Math.ceil(delayMs)).start(callback)
+      : this.#startTimeout(delayMs, callback);
+  }
+
+  #startTimeout(delayMs: number, callback: () => void): CancelTimer {
     const time = this.#time;
     const dueMs = time.now() + delayMs;
     let timer = time.startTimeout(onTimer, clampDelay(delayMs));

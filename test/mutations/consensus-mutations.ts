@@ -80,7 +80,7 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-told-of-nothing',
     guarantee: 'an update is never applied after its client was told that nothing was changed',
     file: 'src/replica/consensus/round.ts',
-    find: ' || decided.changes.some(({ change }) => change.isSettled)',
+    find: ' || decided.changes.some(isSettled)',
     replace: '',
     tests: [round],
   },
@@ -105,7 +105,8 @@ export const agreementMutations: readonly Mutation[] = [
     guarantee: 'a failed condition is confirmed by a rewrite before its client gets the reply',
     file: 'src/replica/consensus/round.ts',
     find: "if (result === 'chosen') return this.#settle(decided, ballot);",
-    replace: "if (result === 'chosen' || made.length === 0) return this.#settle(decided, ballot);",
+    replace:
+      "if (result === 'chosen' || !decided.parts.some(({ isChanged }) => isChanged)) return this.#settle(decided, ballot);",
     tests: [round],
   },
   {
@@ -240,8 +241,8 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'quick-changes-are-looked-for',
     guarantee: 'an update that got no reply is looked up in the history before it is retried',
     file: 'src/replica/consensus/round.ts',
-    find: 'change.attempts.push(attempt);',
-    replace: "if (ballot.mode === 'prepared') change.attempts.push(attempt);",
+    find: 'if (key !== undefined) change.addAttempt(',
+    replace: "if (key !== undefined && ballot.mode === 'prepared') change.addAttempt(",
     tests: [runs],
   },
   {

@@ -26,7 +26,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'an-abort-spares-the-batch',
     guarantee: 'a transaction that is aborted by a temporary error does not fail the others of its batch',
     file: 'src/frontends/redis/operation-queues.ts',
-    find: 'failed.length > 1 && !isUnavailable &&',
+    find: 'failed.length > 1 && !this.#isUnavailable &&',
     replace: "failed.length > 1 && !answer.text.startsWith('TRYAGAIN') &&",
     tests: [aborted],
   },
@@ -148,8 +148,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-remember-wanted-keys',
     guarantee: 'a transaction that wants a key of another group never answers without it',
     file: 'src/replica/consensus/decide.ts',
-    find: '    const changed: NamedKey[] = [];',
-    replace: '    const changed: NamedKey[] = [];\n    change.wanted = [];',
+    find: '    const applying: Applying =',
+    replace: '    change.wanted = [];\n    const applying: Applying =',
     tests: [steps],
   },
   {
@@ -173,7 +173,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-wait-in-line',
     guarantee: 'a transaction on several busy keys runs before later ones',
     file: keyQueues,
-    find: 'if (!queues.every((other) => other === queue || this.#firstOf(other, nowMs) === change)) break;',
+    find: 'if (!this.#isFirstInOthers(change, queues, queue, nowMs)) break;',
     replace:
       'if (queues.some(({ batch }) => batch?.hasBegun)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
     tests: ['src/replica/consensus/key-queues.test.ts'],

@@ -33,7 +33,8 @@ export function canUseFastPath(
   { owners, isMoving }: Holders,
 ): boolean {
   const { config, placement, isUp } = nodeContext;
-  const up = owners.filter((owner) => owner === config.id || isUp(owner)).length;
+  let up = 0;
+  for (const owner of owners) if (owner === config.id || isUp(owner)) up++;
   return (
     needed.toPrepare <= fastPathQuorumMax &&
     !isMoving &&
@@ -88,8 +89,9 @@ export class AcceptBatch {
   constructor(options: AcceptBatchOptions) {
     const { changes, holders, needed, path } = options;
     const nodeContext = contextFor(options.nodeContext, changes.find(({ span }) => span !== undefined)?.span);
-    this.#options = { ...options, nodeContext };
-    const pages = changes.flatMap((change) => change.pages);
+    this.#options = nodeContext === options.nodeContext ? options : { ...options, nodeContext };
+    const pages: RunPage[] = [];
+    for (const change of changes) for (const page of change.pages) pages.push(page);
     const records = changes.map(({ record }) => record);
     this.#run = runOf(records, nodeContext.checksum, pages);
     this.#timestampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
@@ -170,8 +172,9 @@ export class AcceptBatch {
     void this.#putHere(this.#partOf(indexes)).then((refusals) => {
       const refused = indexesOf(refusals);
       const counts = nodeContext.calls.isOver ? 0 : countsOf(holders, config.id);
-      for (const [place, at] of indexes.entries()) {
-        const isHeld = refused?.has(place) !== true;
+      let place = 0;
+      for (const at of indexes) {
+        const isHeld = refused?.has(place++) !== true;
         this.#endPromise(at, isHeld);
         if (counts !== 0) this.#tallies.add(counts, isHeld, at);
         this.#settle(at);
@@ -211,14 +214,7 @@ export class AcceptBatch {
 
   #settle(at: number): void {
     if (this.#isSettled[at] === true || !this.#tallies.isSettled(at)) return;
-    if (!this.#tallies.isMet(at)) {
-      // Wait briefly if all replies so far are refusals. If the other replicas refuse too, the result is a definite `refused` instead of
-      // `missed`.
-      const mayBeRefused =
-        this.#awaited.size > 0 && this.#refused[at] === this.#asked.length - this.#awaited.size;
-      if (!mayBeRefused) return this.#giveUp(at);
-      return void this.#options.nodeContext.clock.startTimer(lastRefusalMs, () => this.#giveUp(at));
-    }
+    if (!this.#tallies.isMet(at)) return this.#onNoQuorum(at);
     this.#isSettled[at] = true;
     const { changes, nodeContext } = this.#options;
     const change = changes[at];
@@ -226,6 +222,15 @@ export class AcceptBatch {
     // A transaction's write intents are not sent to other regions, since those regions can't tell whether the transaction commits.
     if (!change.record.isIntent) nodeContext.regionSending?.send(change.record, change.pages);
     change.onResult('chosen');
+  }
+
+  #onNoQuorum(at: number): void {
+    // Wait briefly if all replies so far are refusals. If the other replicas refuse too, the result is a definite `refused` instead of
+    // `missed`.
+    const mayBeRefused =
+      this.#awaited.size > 0 && this.#refused[at] === this.#asked.length - this.#awaited.size;
+    if (!mayBeRefused) return this.#giveUp(at);
+    this.#options.nodeContext.clock.startTimer(lastRefusalMs, () => this.#giveUp(at));
   }
 
   #giveUp(at: number): void {
@@ -250,8 +255,9 @@ export class AcceptBatch {
     const { nodeContext, changes } = this.#options;
     for (let at = 0; at < changes.length; at++) if (this.#isSettled[at] === false) this.#giveUp(at);
     const end = (): void => nodeContext.writesUnderWay.end(this.#timestampMs);
+    if (this.#silent.length === 0) return end();
     const held = [...this.#isOwn.keys()].filter((at) => this.#tallies.isMet(at));
-    if (this.#silent.length === 0 || held.length === 0) return end();
+    if (held.length === 0) return end();
     void Promise.all(this.#silent.map((owner) => this.#keepHints(owner, held))).then(end);
   }
 

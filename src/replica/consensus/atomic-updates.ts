@@ -59,10 +59,12 @@ import {
   type WantedUpdate,
 } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
-import { runRounds } from './batch-rounds.ts';
+import { BatchRounds } from './batch-rounds.ts';
 
 /** The fraction of its timeout that a request may spend waiting for admission. */
 const waitShare = 0.5;
+
+const none: readonly never[] = [];
 
 export class AtomicUpdates implements Agreement {
   readonly #coordinator: Coordinator;
@@ -107,7 +109,7 @@ export class AtomicUpdates implements Agreement {
       read: (key) => this.#read(key),
       problemWithHome: (key) => problemWithDeciding(homes.of(key)),
     };
-    this.#queues = new KeyQueues(nodeContext.clock, (batch) => void runRounds(batch, rounds));
+    this.#queues = new KeyQueues(nodeContext.clock, (batch) => new BatchRounds(batch, rounds).start());
   }
 
   /** Switches to a new placement. Updates in flight run their next round on the new replicas. */
@@ -124,22 +126,40 @@ export class AtomicUpdates implements Agreement {
   }
 
   /** Runs a client's atomic update. Updating several records requires a compatibility level that supports transactions. Never rejects. */
-  async change<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
-    const { config, clock, observer, nodeClock } = this.#nodeContext;
+  change<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
+    const { config, clock, nodeClock } = this.#nodeContext;
     const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
     const beganAtMs = clock.monotonicNow();
     // An earlier attempt may be a plain write that is still stored as a hint. The retry's ballot must be higher than that write's
     // timestamp, so that the hint can't overwrite the retry later.
-    for (const attempt of request.retryOf ?? []) nodeClock.observe(attempt);
+    for (const attempt of request.retryOf ?? none) nodeClock.observe(attempt);
     let problem = this.#problemWith(request.key);
-    for (const key of request.keys ?? []) problem ??= this.#problemWith(key);
-    problem ??= await this.#coordinator.enter({ client, waitMsMax: waitShare * timeoutMs });
-    let outcome: ChangeOutcome<Answer>;
-    if (problem === undefined) {
+    for (const key of request.keys ?? none) problem ??= this.#problemWith(key);
+    const admission = problem ?? this.#coordinator.enter(client, waitShare * timeoutMs);
+    if (!(admission instanceof Promise)) return this.#onAdmission(request, admission, beganAtMs, timeoutMs);
+    return admission.then((refusal) => {
       const leftMs = Math.max((1 - waitShare) * timeoutMs, timeoutMs - (clock.monotonicNow() - beganAtMs));
-      outcome = await this.#agree(request, 'request', leftMs);
-      this.#coordinator.gate.leave(notMeasured, false);
-    } else outcome = { kind: 'refused', ...problem };
+      return this.#onAdmission(request, refusal, beganAtMs, leftMs);
+    });
+  }
+
+  #onAdmission<Answer>(
+    request: ChangeTogetherRequest<Answer>,
+    refusal: Refusal | undefined,
+    beganAtMs: number,
+    timeoutMs: number,
+  ): Promise<ChangeOutcome<Answer>> {
+    return new Promise((resolve) => {
+      if (refusal !== undefined) return resolve(this.#measure({ kind: 'refused', ...refusal }, beganAtMs));
+      this.#enqueue(request, 'request', timeoutMs, (outcome) => {
+        this.#coordinator.gate.leave(notMeasured, false);
+        resolve(this.#measure(outcome, beganAtMs));
+      });
+    });
+  }
+
+  #measure<Answer>(outcome: ChangeOutcome<Answer>, beganAtMs: number): ChangeOutcome<Answer> {
+    const { clock, observer } = this.#nodeContext;
     this.#coordinator.durations.ofChange(outcome).add(clock.monotonicNow() - beganAtMs);
     if ('code' in outcome && outcome.code === 'QUORUM_NOT_MET') observer.count('changes.unavailable');
     return outcome;
@@ -290,11 +310,18 @@ export class AtomicUpdates implements Agreement {
     purpose: Purpose,
     timeoutMs = this.#nodeContext.config.timing.requestTimeoutMs,
   ): Promise<ChangeOutcome<Answer>> {
-    return new Promise((resolve) => {
-      // The cast is safe because the outcome carries the result of `decide`, which has type `Answer`.
-      const onOutcome = resolve as (outcome: ChangeOutcome<unknown>) => void;
-      this.#queues.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#ground));
-    });
+    return new Promise((resolve) => this.#enqueue(request, purpose, timeoutMs, resolve));
+  }
+
+  #enqueue<Answer>(
+    request: ChangeTogetherRequest<Answer>,
+    purpose: Purpose,
+    timeoutMs: number,
+    callback: (outcome: ChangeOutcome<Answer>) => void,
+  ): void {
+    // The cast is safe because the outcome carries the result of `decide`, which has type `Answer`.
+    const onOutcome = callback as (outcome: ChangeOutcome<unknown>) => void;
+    this.#queues.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#ground));
   }
 
   /** Reads a key from a majority of its replicas. It bypasses admission control, since the update has already been admitted. */

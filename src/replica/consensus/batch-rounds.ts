@@ -5,51 +5,91 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Batch } from './key-queues.ts';
 import type { Leases } from './key-leases.ts';
-import { recordsOf, type PendingUpdate } from './pending-update.ts';
-import { Round, type RoundEnd, type RoundOptions } from './round.ts';
+import { recordsOf, type NamedKey, type PendingUpdate } from './pending-update.ts';
+import { Round, type RoundEnd, type RoundListener, type RoundOptions } from './round.ts';
 
 /** The number of consecutive failures before backoff starts. Until then, waiting for the lease provides enough delay. */
 const failuresWithoutPause = 2;
 
-/**
- * Runs rounds until the batch succeeds or fails, then releases the batch. Updates that are still pending return to their queues. Never
- * rejects.
- */
-export async function runRounds(batch: Batch<PendingUpdate>, options: RoundOptions): Promise<void> {
-  const { nodeContext } = options.phases();
-  const { clock } = nodeContext;
-  const records = recordsOf(batch.pending);
-  let leases: Leases | undefined;
-  const onKept = (): void => batch.onLong();
-  let untilMs = 0;
-  if (records.some(options.leases.isContended) && !batch.pending.some(isUrgent)) {
-    await options.leases.take(records, (leases = new Map()), onKept);
-    batch.addQueued();
-    // Leases on several records last for one round only, since other nodes may be waiting for any of them.
-    if (records.length === 1) untilMs = clock.monotonicNow() + replicaLimits.leaseRoundsMs;
+/** Runs rounds until the batch succeeds or fails, then releases the batch. Updates that are still pending return to their queues. */
+export class BatchRounds implements RoundListener {
+  readonly #batch: Batch<PendingUpdate>;
+  readonly #options: RoundOptions;
+  readonly #records: readonly NamedKey[];
+  #leases: Leases | undefined;
+  /** The monotonic time until which the lease may be used for further rounds; 0 if it may not. */
+  #leaseUntilMs = 0;
+
+  constructor(batch: Batch<PendingUpdate>, options: RoundOptions) {
+    this.#batch = batch;
+    this.#options = options;
+    this.#records = recordsOf(batch.pending);
   }
-  let end: RoundEnd;
-  for (;;) {
-    end = isClockUnchecked(options) ? 'failed' : await new Round(options, batch).run();
+
+  start(): void {
+    const isContended = this.#records.some(this.#options.leases.isContended);
+    if (isContended && !this.#batch.pending.some(isUrgent)) void this.#startWithLeases();
+    else this.#startRound();
+  }
+
+  async #startWithLeases(): Promise<void> {
+    await this.#takeLeases();
+    this.#batch.addQueued();
+    // Leases on several records last for one round only, since other nodes may be waiting for any of them.
+    if (this.#records.length === 1) this.#leaseUntilMs = this.#nowMs + replicaLimits.leaseRoundsMs;
+    this.#startRound();
+  }
+
+  #startRound(): void {
+    if (isClockUnchecked(this.#options)) this.onRoundEnd('failed');
+    else new Round(this.#options, this.#batch, this).start();
+  }
+
+  onRoundEnd(end: RoundEnd): void {
+    const batch = this.#batch;
     if (end === 'done') batch.onDone();
     else for (const change of batch.pending) change.needsPrepare = true;
-    if (end === 'failed' || batch.isFree) break;
-    if (end === 'unfinished') {
-      // The update function is slow, so lock other nodes out of the batch's records. The first `take` acquires the leases. The second
-      // extends them, since an extended lease lasts longer than a new one.
-      for (const key of records) options.leases.note(key);
-      await options.leases.take(records, (leases ??= new Map()), onKept);
-      await options.leases.take(records, leases, onKept);
-    } else if (end === 'done') {
-      // While the lease lasts, run further rounds for newly queued updates. These rounds can use the fast path, which has no separate
-      // prepare phase.
-      const hasLease = untilMs > 0 && clock.monotonicNow() < untilMs;
-      if (!hasLease || batch.pending.length > 0 || !batch.addQueued()) break;
+    if (end !== 'failed' && !batch.isFree) {
+      if (end === 'unfinished') return void this.#resumeWithLeases();
+      if (end === 'needs prepare' || this.#addQueuedUnderLease()) return this.#startRound();
     }
+    if (this.#leases !== undefined) for (const release of this.#leases.values()) release();
+    if (end === 'failed') void this.#endAfterPause();
+    else batch.end();
   }
-  if (leases !== undefined) for (const release of leases.values()) release();
-  if (end === 'failed') await pause(batch.pending, nodeContext);
-  batch.end();
+
+  /**
+   * While the lease lasts, further rounds run for newly queued updates. These rounds can use the fast path, which has no separate prepare
+   * phase. Returns true if updates were added.
+   */
+  #addQueuedUnderLease(): boolean {
+    const hasLease = this.#leaseUntilMs > 0 && this.#nowMs < this.#leaseUntilMs;
+    return hasLease && this.#batch.pending.length === 0 && this.#batch.addQueued();
+  }
+
+  /**
+   * The update function is slow, so lock other nodes out of the batch's records. The first call acquires the leases. The second extends
+   * them, since an extended lease lasts longer than a new one.
+   */
+  async #resumeWithLeases(): Promise<void> {
+    for (const key of this.#records) this.#options.leases.note(key);
+    await this.#takeLeases();
+    await this.#takeLeases();
+    this.#startRound();
+  }
+
+  #takeLeases(): Promise<void> {
+    return this.#options.leases.take(this.#records, (this.#leases ??= new Map()), () => this.#batch.onLong());
+  }
+
+  async #endAfterPause(): Promise<void> {
+    await pause(this.#batch.pending, this.#options.phases().nodeContext);
+    this.#batch.end();
+  }
+
+  get #nowMs(): number {
+    return this.#options.phases().nodeContext.clock.monotonicNow();
+  }
 }
 
 /**

@@ -6,9 +6,11 @@
  * from the current values. Rule ids refer to docs/internals/consensus.md; this file implements P2 and P4.
  */
 
-import { errorCodeOf } from '../../core/errors.ts';
+import { append } from '../../core/append.ts';
+import { assert, errorCodeOf } from '../../core/errors.ts';
+import type { MaybePromise } from '../../core/maybe-promise.ts';
 import { MissingPages } from '../../core/pages/page-tree.ts';
-import type { Dot } from '../../core/record/dot.ts';
+import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { fateOf, historyAfter, isPlainValue, type Fate } from '../../core/record/history.ts';
 import { readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
@@ -18,7 +20,7 @@ import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
 import type { NodeContext } from '../node-context.ts';
 import { PagesBehind, withPages, type LoadedPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { HeldValue, KeyChange } from '../requests/change-request.ts';
+import type { HeldValue, KeyChange, KeysToChange } from '../requests/change-request.ts';
 import { problemWithChange, refusalOf, tooLate, type Refusal } from '../requests/version-check.ts';
 import { KeyState, unreadable } from './key-state.ts';
 import { lengthOf, type Promised } from './paxos-phases.ts';
@@ -69,9 +71,12 @@ export interface Deciding {
   /** The size of the accept quorum, which is reported to clients. */
   readonly required: number;
   readonly isContended: (key: NamedKey) => boolean;
-  /** Called repeatedly while a slow update function runs, to extend the timeouts of waiting updates. */
-  readonly onLong: () => void;
+  /** `onLong` is called repeatedly while a slow update function runs, to extend the timeouts of waiting updates. */
+  readonly batch: { onLong(): void };
 }
+
+/** Undefined if a page is unavailable, and `unfinished` if the first update needs more time. */
+export type DecideResult = Decided | 'unfinished' | undefined;
 
 /** An update function that runs for at least this long counts as slow (see `onLong`). */
 const longMsMin = 5;
@@ -87,47 +92,74 @@ const valuesPerRound = 4;
 
 /**
  * Applies as many updates as fit in one round, fetching any B+tree pages that this node lacks. An update fails if it exceeds the size
- * limits even when it is alone in the round. Returns undefined if a page is unavailable, and `unfinished` if the first update needs more
- * time.
+ * limits even when it is alone in the round. Returns a promise only if it has to wait for pages or for a slow update function.
  */
-export async function decide(
-  changes: readonly PendingUpdate[],
-  deciding: Deciding,
-): Promise<Decided | 'unfinished' | undefined> {
-  const { parts, nodeContext, onLong } = deciding;
-  const { clock, config } = nodeContext;
-  const pages = trackPages(changes, pagesOf(parts));
-  const beganAtMs = clock.monotonicNow();
+export function decide(changes: readonly PendingUpdate[], deciding: Deciding): MaybePromise<DecideResult> {
+  const { parts } = deciding;
   // Each update copies the value, so with large values fewer updates share a round.
-  let count = Math.min(changes.length, Math.ceil(replicaLimits.changedBytesPerRound / longestOf(parts)));
-  for (;;) {
-    let problem: Refusal | undefined;
+  const count = Math.ceil(replicaLimits.changedBytesPerRound / longestOf(parts));
+  const decider = new Decider(deciding, trackPages(changes, pagesOf(parts)));
+  return decider.run(count < changes.length ? changes.slice(0, count) : changes);
+}
+
+/** Applies updates again and again, until they have their pages, have finished, and fit in the round. */
+class Decider {
+  readonly #deciding: Deciding;
+  readonly #pages: LoadedPages | undefined;
+  readonly #beganAtMs: number;
+
+  constructor(deciding: Deciding, pages: LoadedPages | undefined) {
+    this.#deciding = deciding;
+    this.#pages = pages;
+    this.#beganAtMs = deciding.nodeContext.clock.monotonicNow();
+  }
+
+  get #tookMs(): number {
+    return this.#deciding.nodeContext.clock.monotonicNow() - this.#beganAtMs;
+  }
+
+  run(changes: readonly PendingUpdate[]): MaybePromise<DecideResult> {
+    let running;
     try {
-      const some = count === changes.length ? changes : changes.slice(0, count);
-      const running = withPages(pages, () => decideOnce(some, deciding));
-      const decided = (running instanceof Promise ? await running : running)?.result;
-      if (decided === 'unfinished' || clock.monotonicNow() - beganAtMs >= longMsMin) onLong();
-      if (decided === undefined) return undefined;
-      if (decided === 'unfinished') {
-        await nextTurn(clock);
-        if (clock.monotonicNow() - beganAtMs > roundMsMax) return decided;
-        continue;
-      }
-      problem = problemWithLength(decided, config.valueBytesMax);
-      if (problem === undefined && (count === 1 || fitsOneMessage(decided, config.valueBytesMax)))
-        return decided;
+      running = withPages(this.#pages, () => decideOnce(changes, this.#deciding));
     } catch (error) {
-      // No loader knows of this missing page. That is no outcome for a client, so the round fails and is retried.
-      if (error instanceof MissingPages) return undefined;
-      // The updates write more B+tree pages than a single version may add.
-      if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
-      problem = refusalOf(error);
+      return this.#onError(changes, error);
     }
-    if (count === 1 && problem !== undefined) {
-      changes[0]?.fail(problem);
-      return { changes: [], parts: [], isTransaction: false };
-    }
-    count = Math.floor(count / 2);
+    if (!(running instanceof Promise)) return this.#onResult(changes, running?.result);
+    return running.then(
+      (run) => this.#onResult(changes, run?.result),
+      (error: unknown) => this.#onError(changes, error),
+    );
+  }
+
+  #onResult(changes: readonly PendingUpdate[], decided: DecideResult): MaybePromise<DecideResult> {
+    const { nodeContext, batch } = this.#deciding;
+    const { valueBytesMax } = nodeContext.config;
+    if (decided === 'unfinished' || this.#tookMs >= longMsMin) batch.onLong();
+    if (decided === undefined) return undefined;
+    if (decided === 'unfinished') return this.#resume(changes);
+    const problem = problemWithLength(decided, valueBytesMax);
+    const fits = problem === undefined && (changes.length === 1 || fitsOneMessage(decided, valueBytesMax));
+    return fits ? decided : this.#runHalf(changes, problem);
+  }
+
+  async #resume(changes: readonly PendingUpdate[]): Promise<DecideResult> {
+    await nextTurn(this.#deciding.nodeContext.clock);
+    return this.#tookMs > roundMsMax ? 'unfinished' : await this.run(changes);
+  }
+
+  #onError(changes: readonly PendingUpdate[], error: unknown): MaybePromise<DecideResult> {
+    // No loader knows of this missing page. That is no outcome for a client, so the round fails and is retried.
+    if (error instanceof MissingPages) return undefined;
+    // The updates write more B+tree pages than a single version may add.
+    if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
+    return this.#runHalf(changes, refusalOf(error));
+  }
+
+  #runHalf(changes: readonly PendingUpdate[], problem: Refusal | undefined): MaybePromise<DecideResult> {
+    if (changes.length > 1 || problem === undefined) return this.run(changes.slice(0, changes.length >>> 1));
+    changes[0]?.fail(problem);
+    return { changes: [], parts: [], isTransaction: false };
   }
 }
 
@@ -137,26 +169,45 @@ function longestOf(parts: readonly Part[]): number {
   return length;
 }
 
-type States = ReadonlyMap<string, KeyState>;
+/** The state of each record of a round, by name. */
+class States {
+  readonly #firstName: string | undefined;
+  readonly #first: KeyState | undefined;
+  readonly #others: Map<string, KeyState> | undefined;
+
+  constructor(parts: readonly Part[], time: TimeBounds, horizonMs: number) {
+    for (const { key, promised, pages } of parts) {
+      const state = new KeyState(promised, time.earliestMs, pages, horizonMs);
+      if (this.#first === undefined) {
+        this.#first = state;
+        this.#firstName = key.name;
+      } else (this.#others ??= new Map()).set(key.name, state);
+    }
+  }
+
+  get({ name }: NamedKey): KeyState {
+    const state = name === this.#firstName ? this.#first : this.#others?.get(name);
+    if (state === undefined)
+      throw new Error('expected the round to include every record that its updates use');
+    return state;
+  }
+}
 
 function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Decided | 'unfinished' {
   const { nodeContext, dot } = deciding;
   const time = nodeContext.nodeClock.timeBounds();
-  const horizonMs = expiryHorizonMs(nodeContext, time);
-  const states = new Map<string, KeyState>();
-  for (const { key, promised, pages } of deciding.parts)
-    states.set(key.name, new KeyState(promised, time.earliestMs, pages, horizonMs));
-  const decided: DecidedChange[] = [];
+  const states = new States(deciding.parts, time, expiryHorizonMs(nodeContext, time));
+  let decided: DecidedChange[] = [];
   // Clients identify versions by dots, so each update gets its own dot.
   let counter = dot.counter - changes.length;
   let missing: MissingPages | undefined;
   for (const change of changes) {
-    const own = { wallMs: dot.wallMs, counter: ++counter, actor: dot.actor };
-    const changed: NamedKey[] = [];
+    const own = ++counter === dot.counter ? dot : { wallMs: dot.wallMs, counter, actor: dot.actor };
+    const applying: Applying = { states, time, dot: own, changed: [] };
     let outcome: ReturnType<typeof apply> = earlierOutcome(change, states);
     try {
       if (outcome !== undefined) change.wanted = [];
-      outcome ??= apply(change, { states, time, dot: own, changed }, deciding);
+      outcome ??= apply(change, applying, deciding);
     } catch (error) {
       // Continue, so that the pages of all updates are fetched at once.
       if (error instanceof MissingPages) missing ??= error;
@@ -169,17 +220,11 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
       if (decided.length > 0) break;
       return outcome;
     }
-    for (const { name } of change.records) stateOf(states, name).isUsed = true;
-    decided.push({ change, outcome, changed });
+    for (const key of change.records) states.get(key).isUsed = true;
+    decided = append(decided, { change, outcome, changed: applying.changed });
   }
   if (missing !== undefined) throw missing;
   return withRecords(decided, states, deciding);
-}
-
-function stateOf(states: States, name: string): KeyState {
-  const state = states.get(name);
-  if (state === undefined) throw new Error('expected the round to include every record that its updates use');
-  return state;
 }
 
 /**
@@ -187,15 +232,16 @@ function stateOf(states: States, name: string): KeyState {
  * either a previous round of this request, or a previous request of which this one is a retry.
  */
 function earlierOutcome(change: PendingUpdate, states: States): Outcome | undefined {
+  if (change.attempts.length + change.retryOf.length === 0) return undefined;
   let isForgotten = false;
   for (const { key, dot, outcome, isRefused } of change.attempts) {
-    const fate = fateIn(stateOf(states, key.name).promised, dot);
+    const fate = fateIn(states.get(key).promised, dot);
     if (fate === 'took-effect') return outcome;
     isForgotten ||= fate === 'unknown' && !isRefused;
   }
   if (isForgotten) return forgotten;
   for (const attempt of change.retryOf) {
-    const own = change.records.map(({ name }) => stateOf(states, name));
+    const own = change.records.map((key) => states.get(key));
     const fates = own.map(({ promised }) => fateOfRetry(attempt, promised, change));
     const [only] = own.length === 1 ? own : [];
     if (fates.includes('took-effect')) return { kind: 'repeated', attempt, held: only?.held };
@@ -237,35 +283,24 @@ interface Applying {
   readonly time: TimeBounds;
   readonly dot: Dot;
   /** Output: collects the records that the update writes. */
-  readonly changed: NamedKey[];
+  changed: NamedKey[];
 }
 
 /** Runs one update function and applies its result. Returns undefined if the function needs records that are not in this round. */
 function apply(
   change: PendingUpdate,
-  { states, time, dot, changed }: Applying,
+  applying: Applying,
   { nodeContext, required }: Deciding,
 ): Outcome | 'unfinished' | undefined {
-  const { request } = change;
+  const { request, records } = change;
+  const { states, time, dot } = applying;
   if (nodeContext.nodeClock.nextMs > (request.client?.waitsUntilMs ?? Infinity)) {
     change.wanted = [];
     return { kind: 'refused', ...tooLate };
   }
-  const own = change.records.map(({ name }) => stateOf(states, name));
-  const valueOf = (key: Uint8Array): HeldValue | undefined => {
-    const record = change.recordOf(key);
-    return record && stateOf(states, record.name).held;
-  };
-  const areStored = own.every(({ isChanged, isUnreadable }) => !isChanged && !isUnreadable);
-  const held = Object.assign(valueOf, {
-    versionOf: () => (areStored ? versionOf(own, time.earliestMs) : undefined),
-    writeTimesOf: (key: Uint8Array) => {
-      const record = change.recordOf(key);
-      return record && stateOf(states, record.name).writeTimes;
-    },
-  });
-  const only = own.length === 1 ? own[0] : undefined;
-  const onNothing = only?.isUnreadable === true ? request.decide(() => undefined, time, dot) : undefined;
+  const held = valuesFor(change, applying);
+  const only = records.length === 1 && records[0] !== undefined ? states.get(records[0]) : undefined;
+  const onNothing = only?.isUnreadable === true ? request.decide(noValues, time, dot) : undefined;
   if (onNothing === 'unfinished') return onNothing;
   const run = request.decide(held, time, dot);
   if (run === 'unfinished') return run;
@@ -280,21 +315,49 @@ function apply(
   for (const { key, change: made } of changes) {
     const record = change.recordOf(key);
     if (record === undefined || made.kind === 'keep') continue;
-    const state = stateOf(states, record.name);
+    const state = states.get(record);
     if (state.supersedes(made)) continue;
     state.apply(made, dot);
-    changed.push(record);
+    applying.changed = append(applying.changed, record);
   }
   return { kind: 'done', answer, dot: only === undefined ? dot : only.dot, acknowledged: required, required };
+}
+
+function noValues(): undefined {
+  return undefined;
+}
+
+/** The values that an update function sees: the bases, as changed by the earlier updates of the batch. */
+function valuesFor(change: PendingUpdate, { states, time }: Applying): KeysToChange {
+  const { records } = change;
+  let areStored = true;
+  for (const key of records) {
+    const { isChanged, isUnreadable } = states.get(key);
+    areStored &&= !isChanged && !isUnreadable;
+  }
+  const valueOf = (key: Uint8Array): HeldValue | undefined => {
+    const record = change.recordOf(key);
+    return record && states.get(record).held;
+  };
+  return Object.assign(valueOf, {
+    versionOf: () => (areStored ? versionOf(records, states, time.earliestMs) : undefined),
+    writeTimesOf: (key: Uint8Array) => {
+      const record = change.recordOf(key);
+      return record && states.get(record).writeTimes;
+    },
+  });
 }
 
 /**
  * Returns a fingerprint of the stored values of these records. It does not change when a round stores the same values under a new ballot.
  */
-function versionOf(states: readonly KeyState[], nowMs: number): string {
-  const names = states.map(({ promised: { newest } }) =>
-    newest === undefined || readsAsDeleted(newest, nowMs) ? 0 : historyAfter(newest, true).ancestors[0],
-  );
+function versionOf(records: readonly NamedKey[], states: States, nowMs: number): string {
+  const names = records.map((key) => {
+    const { newest } = states.get(key).promised;
+    return newest === undefined || readsAsDeleted(newest, nowMs)
+      ? 0
+      : historyAfter(newest, true).ancestors[0];
+  });
   return JSON.stringify(names);
 }
 
@@ -310,11 +373,18 @@ function checkBlind([made]: readonly KeyChange[], [madeOnNothing]: readonly KeyC
 /** Builds the next version of each record that the applied updates use. */
 function withRecords(changes: readonly DecidedChange[], states: States, deciding: Deciding): Decided {
   const { dot, nodeContext } = deciding;
-  const used = deciding.parts.filter(({ key }) => stateOf(states, key.name).isUsed);
-  const changed = used.filter(({ key }) => stateOf(states, key.name).isChanged).length;
-  const isTransaction = used.length > 1 && changed > 0;
-  const parts = used.map((part): DecidedPart => {
-    const state = stateOf(states, part.key.name);
+  let used = 0;
+  let changed = 0;
+  for (const { key } of deciding.parts) {
+    const { isUsed, isChanged } = states.get(key);
+    if (isUsed) used++;
+    if (isUsed && isChanged) changed++;
+  }
+  const isTransaction = used > 1 && changed > 0;
+  let parts: DecidedPart[] = [];
+  for (const part of deciding.parts) {
+    const state = states.get(part.key);
+    if (!state.isUsed) continue;
     const { isChanged } = state;
     state.isContended = deciding.isContended(part.key);
     // In a transaction, a changed value keeps the dot of its update. Every other version gets the round's ballot as its dot.
@@ -322,11 +392,11 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
     // If the value is unchanged, clients are given the base's dot. But if the base is itself a rewrite (the same value under a later
     // ballot), clients are given this round's ballot.
     const keepsName = isTransaction || (!isChanged && part.promised.newest?.history?.repeats !== true);
-    if (!keepsName && state.dot !== undefined) rename(changes, state.dot, dot);
+    if (!keepsName && state.dot !== undefined && state.dot !== dot) rename(changes, state.dot, dot);
     const transaction = isChanged && changed > 1 ? dot : undefined;
     const { record, pages: added } = state.record(part.key, own, nodeContext, transaction);
-    return { part, isChanged, record, added };
-  });
+    parts = append(parts, { part, isChanged, record, added });
+  }
   return { changes, parts, isTransaction };
 }
 
@@ -390,4 +460,27 @@ function problemWithLength({ parts, isTransaction }: Decided, valueBytesMax: num
     code,
     message: `one ${isTransaction ? 'transaction' : 'update of a collection'} can't write more than ${bytesMax} bytes`,
   };
+}
+
+/** Checks the invariants of what a round is about to propose under `ballot`. */
+export function assertProposal({ parts, isTransaction }: Decided, ballot: Dot): void {
+  assert(
+    isTransaction || parts.length === 1 || !parts.some(({ isChanged }) => isChanged),
+    'a round that changes one of several records must be a transaction',
+  );
+  for (const { part, record } of parts) {
+    const base = part.promised.newest;
+    assert(
+      record.agreed && base?.isIntent !== true,
+      'a proposal must be a consensus version, and its base must not be an intent',
+    );
+    assert(
+      base === undefined || compareDots(record, base) > 0,
+      'a proposal must have a higher ballot than its base',
+    );
+    assert(
+      isTransaction ? compareDots(record, ballot) <= 0 : compareDots(record, ballot) === 0,
+      'a proposal must have the ballot of its round (or, in a transaction, an earlier dot)',
+    );
+  }
 }

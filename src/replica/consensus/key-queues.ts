@@ -2,12 +2,16 @@
  * Per-key queues of the updates that this node coordinates. An update waits in the queue of each record (key or key group) that it uses.
  * The queues are only an optimisation: they keep this node's Paxos rounds from preempting each other. Safety comes from Paxos alone.
  *
+ * The Redis frontend has queues of its own in front of these (frontends/redis/operation-queues.ts), which merge commands into one update.
+ * The queues here order every update of the node, also those of HTTP, of transactions and of recovery, but treat its function as opaque.
+ *
  * - At the end of an event loop iteration, an update starts if it is at the head of all its queues and none of them is locked. Updates that
  *   have a record in common form a `Batch` and share a round.
  * - A record whose replicas are down must not block other records. So a batch of several records unlocks its queues after a short time.
  *   Also, while a slow batch holds up an update in one queue, later updates can overtake that update in its other queues.
  */
 
+import { append } from '../../core/append.ts';
 import { RenewedMap } from '../../core/renewed-map.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -56,8 +60,9 @@ export class KeyQueues<Change extends QueuedUpdate> {
   #enqueue(change: Change, place: 'push' | 'unshift'): void {
     for (const { name } of change.records) {
       let queue = this.#queues.get(name);
-      if (queue === undefined) this.#queues.set(name, (queue = { name, waiting: [], batch: undefined }));
-      queue.waiting[place](change);
+      if (queue === undefined)
+        this.#queues.set(name, (queue = { name, waiting: [change], batch: undefined }));
+      else queue.waiting[place](change);
       this.#lookAt(queue);
     }
   }
@@ -65,11 +70,11 @@ export class KeyQueues<Change extends QueuedUpdate> {
   #lookAt(queue: Queue<Change>): void {
     if (queue.batch !== undefined) return;
     if (queue.waiting.length > 0) {
-      if (this.#due.push(queue) === 1) this.#clock.nextTurn(() => this.#beginDue());
+      if (this.#due.push(queue) === 1) this.#clock.nextTurn(this.#beginDue);
     } else if (this.#queues.get(queue.name) === queue) this.#queues.delete(queue.name);
   }
 
-  #beginDue(): void {
+  readonly #beginDue = (): void => {
     const due = this.#due;
     this.#due = [];
     const nowMs = this.#clock.monotonicNow();
@@ -82,13 +87,23 @@ export class KeyQueues<Change extends QueuedUpdate> {
         change = this.#firstOf(queue, nowMs)
       ) {
         const queues = this.#queuesOf(change, queue);
-        if (!queues.every((other) => other === queue || this.#firstOf(other, nowMs) === change)) break;
+        if (!this.#isFirstInOthers(change, queues, queue, nowMs)) break;
         if (!this.#take(change, queues, batches)) break;
         for (const other of queues) if (other !== queue) due.push(other);
       }
     }
     for (const queue of due) if (queue.batch === undefined) this.#leaveFree(queue);
     for (const batch of batches) if (batch.begin(nowMs)) this.#begin(batch);
+  };
+
+  #isFirstInOthers(
+    change: Change,
+    queues: readonly Queue<Change>[],
+    known: Queue<Change>,
+    nowMs: number,
+  ): boolean {
+    for (const other of queues) if (other !== known && this.#firstOf(other, nowMs) !== change) return false;
+    return true;
   }
 
   #queuesOf({ records }: Change, known: Queue<Change>): readonly Queue<Change>[] {
@@ -103,11 +118,14 @@ export class KeyQueues<Change extends QueuedUpdate> {
     if (queue.batch?.hasBegun === true) return undefined;
     while (queue.waiting[0]?.isSettled === true) queue.waiting.shift();
     for (const change of queue.waiting) {
-      const isPassed =
-        change.records.length > 1 && this.#queuesOf(change, queue).some(({ batch }) => batch?.isSlow(nowMs));
+      const isPassed = change.records.length > 1 && this.#waitsForSlowBatch(change, queue, nowMs);
       if (!change.isSettled && !isPassed) return change;
     }
     return undefined;
+  }
+
+  #waitsForSlowBatch(change: Change, known: Queue<Change>, nowMs: number): boolean {
+    return this.#queuesOf(change, known).some(({ batch }) => batch?.isSlow(nowMs));
   }
 
   /**
@@ -204,13 +222,13 @@ export class Batch<Change extends QueuedUpdate> {
       if (queue.waiting[0] === change) queue.waiting.shift();
       else queue.waiting.splice(queue.waiting.indexOf(change), 1);
     }
-    this.#changes.push(change);
+    this.#changes = append(this.#changes, change);
     return true;
   }
 
   #lock(queue: Queue<Change>): void {
     queue.batch = this;
-    this.#queues.push(queue);
+    this.#queues = append(this.#queues, queue);
   }
 
   /** Marks the batch as started. Returns false if it is empty because it was merged into another batch. */

@@ -5,6 +5,7 @@
 
 import { StoreError } from '../../core/errors.ts';
 import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.ts';
+import type { PageTree } from '../../core/pages/page-tree.ts';
 import { treeName } from '../../core/pages/tree-name.ts';
 import { encodeTreeValue } from '../../core/pages/tree-value.ts';
 import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
@@ -37,6 +38,8 @@ import type { Promised } from './paxos-phases.ts';
 
 type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
 
+type TreePage = NewPage & Pick<RunPage, 'tree'>;
+
 /** The settings needed to encode a record: the checksum function, the partitioner and the cluster's compatibility level. */
 export interface RecordFormat {
   readonly checksum: Checksum;
@@ -45,6 +48,7 @@ export interface RecordFormat {
 }
 
 const noBytes = new Uint8Array(0);
+const noPages: readonly never[] = [];
 
 /** The part of a record that clients see; undefined for a deleted or expired value. */
 export function heldValueOf(
@@ -198,9 +202,10 @@ export class KeyState {
   record(
     key: TokenKey,
     dot: Dot,
-    { checksum, partitioner, placement }: RecordFormat,
+    format: RecordFormat,
     transaction?: HlcTime,
   ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
+    const { placement } = format;
     const { content, pages } = this.write(key.token, dot);
     const countMax = content.isTree === true ? longAncestorsMax : ancestorsMax;
     const mayGrow = content.isTree !== true && placement.level >= levelFor.longHistories;
@@ -211,13 +216,8 @@ export class KeyState {
         : hideFields(this.#history(limit, transaction), countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
-    return {
-      record: encodeRecord(fields, checksum, key.token),
-      pages: pages.map(({ tree, name, bytes }) => ({
-        tree,
-        record: encodeRecord({ key: name, dot, value: bytes }, checksum, partitioner),
-      })),
-    };
+    const record = encodeRecord(fields, format.checksum, key.token);
+    return { record, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
   }
 
   /** The shortcut for an update that sets no tagged field. */
@@ -240,18 +240,24 @@ export class KeyState {
    * Returns the next version's content and new pages; `dot` is its version id. If no update changed the key, the content is copied from
    * `promised.newest`.
    */
-  write(
-    token: Token,
-    dot: Dot,
-  ): { readonly content: Content; readonly pages: readonly (NewPage & Pick<RunPage, 'tree'>)[] } {
+  write(token: Token, dot: Dot): { readonly content: Content; readonly pages: readonly TreePage[] } {
     if (!this.isChanged && this.#newest !== undefined) {
       const { value, contentType, expiresAtMs, tombstone, isTree } = this.#newest.version;
-      if (tombstone || this.#isLongExpired) return { content: { tombstone: true }, pages: [] };
-      return { content: { value, contentType, expiresAtMs, isTree }, pages: [] };
+      if (tombstone || this.#isLongExpired) return { content: { tombstone: true }, pages: noPages };
+      return { content: { value, contentType, expiresAtMs, isTree }, pages: noPages };
     }
-    if (this.#held === undefined) return { content: { tombstone: true }, pages: [] };
+    if (this.#held === undefined) return { content: { tombstone: true }, pages: noPages };
     const { value, trees, contentType, expiresAtMs } = this.#held;
-    if (trees === undefined) return { content: { value, contentType, expiresAtMs }, pages: [] };
+    if (trees === undefined) return { content: { value, contentType, expiresAtMs }, pages: noPages };
+    return this.#writeTrees(trees, this.#held, token, dot);
+  }
+
+  #writeTrees(
+    trees: readonly PageTree[],
+    { contentType, expiresAtMs }: HeldValue,
+    token: Token,
+    dot: Dot,
+  ): ReturnType<KeyState['write']> {
     const began = this.#began ?? versionName(dot);
     const added = new NewPages(dot);
     const roots = trees.map((tree) => tree.write(added));
@@ -261,4 +267,15 @@ export class KeyState {
       pages: added.pages.map((page) => ({ ...page, tree })),
     };
   }
+}
+
+function encodePages(
+  pages: readonly TreePage[],
+  dot: Dot,
+  { checksum, partitioner }: RecordFormat,
+): readonly RunPage[] {
+  return pages.map(({ tree, name, bytes }) => ({
+    tree,
+    record: encodeRecord({ key: name, dot, value: bytes }, checksum, partitioner),
+  }));
 }

@@ -39,7 +39,9 @@ export interface Promised {
 }
 
 export function lengthOf(pages: readonly RunPage[]): number {
-  return pages.reduce((sum, { record }) => sum + record.length, 0);
+  let bytes = 0;
+  for (const { record } of pages) bytes += record.length;
+  return bytes;
 }
 
 /**

@@ -4,6 +4,7 @@
  * The update fails when its timeout expires. The timeout restarts whenever the updates queued ahead of it make progress.
  */
 
+import { append } from '../../core/append.ts';
 import { equalBytes } from '../../core/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
@@ -158,6 +159,10 @@ export class PendingUpdate {
     const record = this.#byName?.get(keyText(keyBytes(key)));
     if (record === undefined) this.wanted.push(copyOf(key));
     return record;
+  }
+
+  addAttempt(attempt: Attempt): void {
+    this.attempts = append(this.attempts, attempt);
   }
 
   settle(outcome: Outcome, written?: StoredRecord): void {

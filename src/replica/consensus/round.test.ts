@@ -32,7 +32,7 @@ import { KeyLeases } from './key-leases.ts';
 import type { Promised, PaxosPhases, Accept } from './paxos-phases.ts';
 import { PendingUpdate, type WantedUpdate } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
-import { runRounds } from './batch-rounds.ts';
+import { BatchRounds } from './batch-rounds.ts';
 import { LeaseKeeper } from '../peers/lease-keeper.ts';
 
 const key = new TextEncoder().encode('hits');
@@ -125,7 +125,7 @@ class ScriptedOwners {
       read: () => assert.fail('this node is never sure of its own copy'),
       problemWithHome: () => undefined,
     };
-    this.#queues = new KeyQueues(clock, (batch) => void runRounds(batch, options));
+    this.#queues = new KeyQueues(clock, (batch) => new BatchRounds(batch, options).start());
   }
 
   /** Pages that are missing once. */

@@ -18,9 +18,14 @@
  *
  * A version whose accept missed its quorum may still be chosen. So the next round looks for that version in the base's history (P4,
  * core/record/history.ts). If it finds the version, it reports the original outcomes instead of applying the updates again.
+ *
+ * Each stage calls the next one synchronously unless it has to wait. On the fast path a round waits only for its accept, and an `await`
+ * per stage would cost more than a small update does.
  */
 
+import { append } from '../../core/append.ts';
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
+import type { MaybePromise } from '../../core/maybe-promise.ts';
 import { fewestOwners, type Holders } from '../../core/quorum.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
@@ -36,20 +41,21 @@ import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import { clockIsAhead, keepsSiblings, refusalOf, type Refusal } from '../requests/version-check.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { canUseFastPath } from './accept-batch.ts';
-import { decide, type Decided, type DecidedPart, type Part } from './decide.ts';
+import {
+  assertProposal,
+  decide,
+  type Decided,
+  type DecidedPart,
+  type DecideResult,
+  type Part,
+} from './decide.ts';
 import type { Batch } from './key-queues.ts';
 import { unreadable } from './key-state.ts';
 import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
 import type { KeyLeases } from './key-leases.ts';
-import type { Promised, PaxosPhases } from './paxos-phases.ts';
+import { lengthOf, type Promised, type PaxosPhases } from './paxos-phases.ts';
 import type { AcceptResult } from './quorum-sizes.ts';
-import {
-  recordsOf,
-  type Attempt,
-  type NamedKey,
-  type PendingUpdate,
-  type PendingGround,
-} from './pending-update.ts';
+import { recordsOf, type NamedKey, type PendingUpdate, type PendingGround } from './pending-update.ts';
 
 export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
   /** Returns the Paxos RPCs for the current replica placement. A round keeps using the placement that it started with. */
@@ -74,6 +80,14 @@ export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
  */
 export type RoundEnd = 'done' | 'needs prepare' | 'unfinished' | 'failed';
 
+/** The result of a stage: the end of the round, or `accepting` if the accept's callback will end it. */
+type StageResult = MaybePromise<RoundEnd | 'accepting'>;
+
+export interface RoundListener {
+  /** Called exactly once, possibly before `Round.start` returns. */
+  onRoundEnd(end: RoundEnd): void;
+}
+
 /** How long the fast path waits for the local disk before it falls back to a round with a prepare phase. */
 const ownDiskMsMax = 50;
 
@@ -91,6 +105,7 @@ interface Ballot {
 export class Round {
   readonly #options: RoundOptions;
   readonly #batch: Batch<PendingUpdate>;
+  readonly #listener: RoundListener;
   readonly #phases: PaxosPhases;
   readonly #nodeContext: NodeContext;
   /** Whether any local copy is an intent. The round must then replace that intent, even if no value changes. */
@@ -100,44 +115,73 @@ export class Round {
    * this replica refuse plain writes.
    */
   #unguarded: NamedKey[] | undefined;
+  #ballot: Ballot | undefined;
 
-  constructor(options: RoundOptions, batch: Batch<PendingUpdate>) {
+  constructor(options: RoundOptions, batch: Batch<PendingUpdate>, listener: RoundListener) {
+    this.#listener = listener;
     this.#options = options;
     this.#batch = batch;
     this.#phases = options.phases();
     this.#nodeContext = this.#phases.nodeContext;
   }
 
-  async run(): Promise<RoundEnd> {
-    const { writesUnderWay, nodeClock, replica } = this.#nodeContext;
-    let ballot: Ballot | undefined;
+  start(): void {
+    let result: StageResult;
     try {
-      for (const change of this.#batch.pending) this.#check(change);
-      const changes = this.#batch.pending;
-      if (changes.length === 0) return 'done';
-      const records = recordsOf(changes);
-      const mode = this.#chooseMode(changes, records);
-      const reading = mode === 'prepared' ? undefined : replica.reads.records(records);
-      const stored = reading instanceof Promise ? await reading : reading;
-      const copies = stored && this.#ownCopies(records, stored);
-      if (mode !== 'prepared' && copies === undefined) return 'needs prepare';
-      const reserving = nodeClock.reserve(mode === 'fast');
-      if (reserving !== undefined) {
-        if (mode !== 'fast') await reserving;
-        else if (!(await this.#isSoonOnDisk(reserving))) return 'needs prepare';
-      }
-      // If there is a prepare phase, reserve dots for a full batch, since more updates may join during that phase.
-      ballot = this.#mint(copies === undefined ? replicaLimits.changesPerRound : changes.length, mode);
-      // The tombstone GC watermark must stay below the timestamps of writes that are still in flight.
-      writesUnderWay.begin(ballot.dot.wallMs);
-      return await this.#carryOut(copies ?? (await this.#prepare(records, ballot.dot)), ballot);
+      result = this.#readCopies();
     } catch (error) {
-      if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
-      for (const change of this.#batch.pending) change.fail(refusalOf(error));
-      return 'done';
-    } finally {
-      if (ballot !== undefined) writesUnderWay.end(ballot.dot.wallMs);
+      result = this.#fail(error);
     }
+    if (result instanceof Promise) void this.#endWhenResolved(result);
+    else if (result !== 'accepting') this.#end(result);
+  }
+
+  async #endWhenResolved(waiting: Promise<RoundEnd | 'accepting'>): Promise<void> {
+    const result = await waiting.catch((error: unknown) => this.#fail(error));
+    if (result !== 'accepting') this.#end(result);
+  }
+
+  #end(end: RoundEnd): void {
+    if (this.#ballot !== undefined) this.#nodeContext.writesUnderWay.end(this.#ballot.dot.wallMs);
+    this.#listener.onRoundEnd(end);
+  }
+
+  #fail(error: unknown): RoundEnd {
+    if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
+    for (const change of this.#batch.pending) change.fail(refusalOf(error));
+    return 'done';
+  }
+
+  #readCopies(): StageResult {
+    for (const change of this.#batch.pending) this.#check(change);
+    const changes = this.#batch.pending;
+    if (changes.length === 0) return 'done';
+    const records = recordsOf(changes);
+    const mode = this.#chooseMode(changes, records);
+    const stored = mode === 'prepared' ? undefined : this.#nodeContext.replica.reads.records(records);
+    if (stored instanceof Promise) return stored.then((read) => this.#reserveTimestamps(records, read, mode));
+    return this.#reserveTimestamps(records, stored, mode);
+  }
+
+  #reserveTimestamps(records: Records, stored: HeldRecords | undefined, mode: Ballot['mode']): StageResult {
+    const copies = stored && this.#ownCopies(records, stored);
+    if (mode !== 'prepared' && copies === undefined) return 'needs prepare';
+    const reserving = this.#nodeContext.nodeClock.reserve(mode === 'fast');
+    if (reserving === undefined) return this.#openBallot(records, copies, mode);
+    const reserved = mode === 'fast' ? this.#isSoonOnDisk(reserving) : reserving.then(() => true);
+    return reserved.then((isDone) => (isDone ? this.#openBallot(records, copies, mode) : 'needs prepare'));
+  }
+
+  #openBallot(records: Records, copies: readonly Part[] | undefined, mode: Ballot['mode']): StageResult {
+    const { length } = this.#batch.pending;
+    if (length === 0) return 'done';
+    // If there is a prepare phase, reserve dots for a full batch, since more updates may join during that phase.
+    const ballot = this.#mint(copies === undefined ? replicaLimits.changesPerRound : length, mode);
+    // The tombstone GC watermark must stay below the timestamps of writes that are still in flight.
+    this.#nodeContext.writesUnderWay.begin(ballot.dot.wallMs);
+    this.#ballot = ballot;
+    if (copies !== undefined) return this.#applyUpdates(copies, ballot);
+    return this.#prepare(records, ballot.dot).then((parts) => this.#applyUpdates(parts, ballot));
   }
 
   /** Reports a violated invariant. The round then sends nothing more. In the simulator, any increment of `agreement.bugs` fails the run. */
@@ -165,25 +209,32 @@ export class Round {
     }
   }
 
-  #chooseMode(changes: readonly PendingUpdate[], records: readonly NamedKey[]): Ballot['mode'] {
+  #chooseMode(changes: readonly PendingUpdate[], records: Records): Ballot['mode'] {
     const { holdersOf, leases } = this.#options;
-    if (changes.some(({ needsPrepare }) => needsPrepare)) return 'prepared';
-    const mustWrite = records.length > 1 || changes.some(isRewrite);
+    let mustWrite = records.length > 1;
+    for (const change of changes) {
+      if (change.needsPrepare) return 'prepared';
+      mustWrite ||= isRewrite(change);
+    }
     // On contended records, fast-path writes would abort the transactions of other nodes.
     if (mustWrite && records.some(leases.isContended)) return 'prepared';
-    if (records.every(({ token }) => canUseFastPath(this.#phases, holdersOf(token)))) return 'fast';
-    const isOwner = ({ token }: NamedKey): boolean =>
-      holdersOf(token).owners.includes(this.#nodeContext.config.id);
-    return !mustWrite && records.every(isOwner) ? 'read-only' : 'prepared';
+    let mode: Ballot['mode'] = 'fast';
+    for (const { token } of records) {
+      const holders = holdersOf(token);
+      if (canUseFastPath(this.#phases, holders)) continue;
+      if (mustWrite || !holders.owners.includes(this.#nodeContext.config.id)) return 'prepared';
+      mode = 'read-only';
+    }
+    return mode;
   }
 
   /**
    * Returns the local copies for use as bases. Returns undefined if any copy is not authoritative (for example after data loss), holds
    * siblings (concurrent values), or is an intent that can't be resolved locally.
    */
-  #ownCopies(records: readonly NamedKey[], stored: HeldRecords): readonly Part[] | undefined {
+  #ownCopies(records: Records, stored: HeldRecords): readonly Part[] | undefined {
     const { replica, groupKeys } = this.#nodeContext;
-    const parts: Part[] = [];
+    let parts: Part[] = [];
     for (const key of records) {
       const at = parts.length;
       const held = replica.promises.onItsWay(key) ?? stored.records[at];
@@ -196,7 +247,7 @@ export class Round {
       this.#hasIntentCopy ||= held !== newest;
       if (!this.#keepsPlainOut(stored.records[at])) (this.#unguarded ??= []).push(key);
       const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;
-      parts.push(this.#partOf(key, { newest, floorMs: 0, cutoffMs }));
+      parts = append(parts, this.#partOf(key, { newest, floorMs: 0, cutoffMs }));
     }
     return parts;
   }
@@ -262,12 +313,13 @@ export class Round {
   }
 
   get #span(): Span | undefined {
-    return this.#batch.pending.find(({ request }) => request.client?.span !== undefined)?.request.client
-      ?.span;
+    for (const { request } of this.#batch.pending)
+      if (request.client?.span !== undefined) return request.client.span;
+    return undefined;
   }
 
   /** Runs the prepare phase. Resolves to the records for which a quorum promised. */
-  async #prepare(records: readonly NamedKey[], dot: Dot): Promise<readonly Part[]> {
+  async #prepare(records: Records, dot: Dot): Promise<readonly Part[]> {
     const { checksum, clock, observer } = this.#nodeContext;
     const { holdersOf, leases } = this.#options;
     observer.count('agreement.rounds');
@@ -308,22 +360,24 @@ export class Round {
     }
   }
 
-  async #carryOut(parts: readonly Part[], ballot: Ballot): Promise<RoundEnd> {
+  #applyUpdates(parts: readonly Part[], ballot: Ballot): StageResult {
     const isPrepared = ballot.mode === 'prepared';
-    const failed = isPrepared ? 'failed' : 'needs prepare';
     const changes = isPrepared ? this.#withPromises(parts) : this.#batch.pending;
+    if (changes.length === 0) return failureOf(ballot);
     // Each update gets its own dot, and even the lowest of these must be later than every base.
     const { wallMs, counter, actor } = ballot.dot;
-    const first = { wallMs, counter: counter - changes.length + 1, actor };
-    const isOld = parts.some(
-      ({ promised: { newest } }) => newest !== undefined && compareDots(first, newest) <= 0,
-    );
-    if (changes.length === 0 || isOld) return failed;
-    const decided = await this.#decide(
-      changes,
-      isPrepared ? this.#withLateWrites(parts, changes) : parts,
-      ballot,
-    );
+    const first =
+      changes.length === 1 ? ballot.dot : { wallMs, counter: counter - changes.length + 1, actor };
+    for (const { promised } of parts)
+      if (promised.newest !== undefined && compareDots(first, promised.newest) <= 0) return failureOf(ballot);
+    const decided = this.#decide(changes, isPrepared ? this.#withLateWrites(parts, changes) : parts, ballot);
+    if (decided instanceof Promise) return decided.then((later) => this.#onDecided(later, changes, ballot));
+    return this.#onDecided(decided, changes, ballot);
+  }
+
+  #onDecided(decided: DecideResult, changes: readonly PendingUpdate[], ballot: Ballot): StageResult {
+    const isPrepared = ballot.mode === 'prepared';
+    const failed = failureOf(ballot);
     // If an update requested additional records, its next batch must lock those records too.
     for (const change of changes) if (change.wanted.length > 0) change.want(change.wanted);
     if (decided === 'unfinished') return decided;
@@ -336,26 +390,38 @@ export class Round {
       // All updates were refused, and there is no readable value to rewrite.
       if (only.part.promised.isUnreadable === true) return this.#settle(decided, ballot);
       if (!isPrepared && !this.#hasIntentCopy && !changes.some(isRewrite))
-        return await this.#confirm(decided, only.part, ballot);
+        return this.#confirm(decided, only.part, ballot);
     }
-    assertProposal(decided, ballot);
+    assertProposal(decided, ballot.dot);
     const ledger = decided.isTransaction ? this.#options.ledgers.ledgerFor(only.part.key.token) : undefined;
     if (decided.isTransaction && ledger === undefined) return this.#refuseTransactions(decided);
-    const pages = decided.parts.some(({ added }) => added.length > 0)
-      ? await this.#sendAhead(decided)
-      : undefined;
-    if (!isPrepared && !this.#promise(decided.parts, ballot)) return failed;
-    const isKept = this.#unguarded === undefined || (await this.#promiseOnDisk(this.#unguarded, ballot));
+    const proposal = { decided, ballot, ledger, pages: undefined };
+    const { valueBytesMax } = this.#nodeContext.config;
+    if (decided.parts.every(({ added }) => lengthOf(added) <= valueBytesMax)) return this.#propose(proposal);
+    return this.#sendAhead(decided).then((pages) => this.#propose({ ...proposal, pages }));
+  }
+
+  #propose(proposal: Proposal): StageResult {
+    const { decided, ballot } = proposal;
+    if (ballot.mode !== 'prepared' && !this.#promise(decided.parts, ballot)) return failureOf(ballot);
+    if (this.#unguarded === undefined) return this.#send(proposal);
+    return this.#promiseOnDisk(this.#unguarded, ballot).then((isKept) =>
+      isKept ? this.#send(proposal) : this.#withdraw(proposal),
+    );
+  }
+
+  #send(proposal: Proposal): StageResult {
+    const { decided, ballot, ledger } = proposal;
     // An update may have timed out meanwhile, and its client may have been told that nothing was changed. That update must not be applied
     // now, so the rest of the batch is retried without it.
-    if (!isKept || !this.#isValid(ballot) || decided.changes.some(({ change }) => change.isSettled)) {
-      const { promises } = this.#nodeContext.replica;
-      if (!isPrepared) for (const { part } of decided.parts) promises.endPromise(part.key, ballot.dot, false);
-      return failed;
-    }
-    return await (ledger === undefined
-      ? this.#acceptRecords(decided, ballot, pages)
-      : this.#runTransaction(decided, ledger, ballot, pages));
+    if (!this.#isValid(ballot) || decided.changes.some(isSettled)) return this.#withdraw(proposal);
+    return ledger === undefined ? this.#acceptRecords(proposal) : this.#runTransaction(proposal, ledger);
+  }
+
+  #withdraw({ decided: { parts }, ballot }: Proposal): RoundEnd {
+    if (ballot.mode === 'prepared') return 'failed';
+    for (const { part } of parts) this.#nodeContext.replica.promises.endPromise(part.key, ballot.dot, false);
+    return 'needs prepare';
   }
 
   /** Fails the multi-key updates before they write intents that nobody could resolve. The other updates run again. */
@@ -403,11 +469,17 @@ export class Round {
     changes: readonly PendingUpdate[],
     parts: readonly Part[],
     { dot }: Ballot,
-  ): ReturnType<typeof decide> {
-    const onLong = (): void => this.#batch.onLong();
+  ): MaybePromise<DecideResult> {
     const required = this.#phases.needed.toAccept;
     const { isContended } = this.#options.leases;
-    return decide(changes, { nodeContext: this.#nodeContext, parts, dot, required, isContended, onLong });
+    return decide(changes, {
+      nodeContext: this.#nodeContext,
+      parts,
+      dot,
+      required,
+      isContended,
+      batch: this.#batch,
+    });
   }
 
   /**
@@ -453,8 +525,8 @@ export class Round {
   #promise(parts: readonly DecidedPart[], { dot, mode }: Ballot): boolean {
     const { promises } = this.#nodeContext.replica;
     if (mode !== 'fast') return false;
-    if (!parts.every(({ part }) => promises.isNewest(part.key, part.promised.newest?.version.dot)))
-      return false;
+    for (const { part } of parts)
+      if (!promises.isNewest(part.key, part.promised.newest?.version.dot)) return false;
     for (const { part } of parts) promises.promise(part.key, dot);
     return true;
   }
@@ -473,37 +545,40 @@ export class Round {
   }
 
   /** Runs the accept phase outside a transaction: for one changed record, or for any number of unchanged records. */
-  #acceptRecords(decided: Decided, ballot: Ballot, pages: Pages | undefined): Promise<RoundEnd> {
-    const made: Attempt[] = [];
+  #acceptRecords(proposal: Proposal): 'accepting' {
+    const { decided, ballot } = proposal;
     for (const { change, outcome, changed } of decided.changes) {
       const key = changed[0];
-      if (key === undefined) continue;
-      const attempt = { key, dot: ballot.dot, outcome, isRefused: false };
-      change.attempts.push(attempt);
-      made.push(attempt);
+      if (key !== undefined) change.addAttempt({ key, dot: ballot.dot, outcome, isRefused: false });
     }
-    return this.#accept(decided, ballot, pages, undefined).then((result) => {
+    this.#accept(proposal, (result) => this.#end(this.#onAccepted(proposal, result)));
+    return 'accepting';
+  }
+
+  #onAccepted({ decided, ballot }: Proposal, result: AcceptResult): RoundEnd {
+    try {
       if (result === 'chosen') return this.#settle(decided, ballot);
-      for (const attempt of made) attempt.isRefused = result === 'refused';
-      return 'failed';
-    });
+    } catch (error) {
+      return this.#fail(error);
+    }
+    for (const { change } of decided.changes) {
+      const attempt = change.attempts.at(-1);
+      if (attempt?.dot === ballot.dot) attempt.isRefused = result === 'refused';
+    }
+    return 'failed';
   }
 
   /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
-  async #runTransaction(
-    decided: Decided,
-    ledger: Uint8Array,
-    ballot: Ballot,
-    pages: Pages | undefined,
-  ): Promise<RoundEnd> {
+  async #runTransaction(proposal: Proposal, ledger: Uint8Array): Promise<RoundEnd> {
+    const { decided, ballot } = proposal;
     const { clock, config, observer } = this.#nodeContext;
     const { ledgers } = this.#options;
     const { changes, parts } = decided;
     const keys = parts.map(({ part }) => part.key.source);
     const transaction = { dot: ballot.dot, ledger, keys };
     ledgers.begin(transaction.dot);
-    const isChosen = (await this.#accept(decided, ballot, pages, transaction.ledger)) === 'chosen';
-    if (!isChosen || changes.some(({ change }) => change.isSettled)) {
+    const result = await new Promise<AcceptResult>((resolve) => this.#accept(proposal, resolve));
+    if (result !== 'chosen' || changes.some(isSettled)) {
       void ledgers.abort(transaction);
       return 'failed';
     }
@@ -535,49 +610,34 @@ export class Round {
     return 'failed';
   }
 
-  /** Sends the accepts. With a `ledger`, the records are sent as intents. */
-  #accept(
-    { parts }: Decided,
-    ballot: Ballot,
-    pages: Pages | undefined,
-    ledger: Uint8Array | undefined,
-  ): Promise<AcceptResult> {
-    const { checksum, observer } = this.#nodeContext;
-    const { holdersOf, leases } = this.#options;
-    const isPrepared = ballot.mode === 'prepared';
-    assert(ballot.mode !== 'read-only', 'a ballot must be prepared or promised before it is proposed');
+  /** Sends the accepts, and calls `onAll` once each has a result. With a `ledger`, the records are sent as intents. */
+  #accept({ decided, ballot, ledger, pages }: Proposal, onAll: (result: AcceptResult) => void): void {
+    const { checksum } = this.#nodeContext;
+    const { dot, mode } = ballot;
+    assert(mode !== 'read-only', 'a ballot must be prepared or promised before it is proposed');
     const span = this.#span;
-    return new Promise((resolve) => {
-      let worst: AcceptResult = 'chosen';
-      let awaited = parts.length;
-      parts.forEach(({ part: { key, promised }, record, isChanged }, at) => {
-        const before = ledger && (promised.newest ?? tombstoneAtCutoff(key, promised, ballot.dot, checksum));
-        const after = isChanged ? record : before;
-        const intent =
-          ledger &&
-          encodeIntent(
-            { key: key.source, token: key.token, dot: ballot.dot },
-            { ledger, before, after },
-            checksum,
-          );
-        const onResult = (result: AcceptResult): void => {
-          if (result !== 'chosen') {
-            worst = result;
-            leases.note(key);
-            if (!isPrepared) observer.count('agreement.quick-missed');
-          }
-          if (--awaited === 0) resolve(worst);
-        };
-        const accept = {
-          record: intent ?? record,
-          pages: pages?.[at] ?? noPages,
-          holders: holdersOf(key.token),
-          span,
-          onResult,
-        };
-        this.#phases.accept(accept, isPrepared ? 'write' : 'change');
-      });
-    });
+    let worst: AcceptResult = 'chosen';
+    let awaited = decided.parts.length;
+    let at = 0;
+    for (const { part, record, isChanged, added } of decided.parts) {
+      const { key, promised } = part;
+      const before = ledger && (promised.newest ?? tombstoneAtCutoff(key, promised, dot, checksum));
+      const after = isChanged ? record : before;
+      const intent =
+        ledger &&
+        encodeIntent({ key: key.source, token: key.token, dot }, { ledger, before, after }, checksum);
+      const onResult = (result: AcceptResult): void => {
+        if (result !== 'chosen') {
+          worst = result;
+          this.#options.leases.note(key);
+          if (mode === 'fast') this.#nodeContext.observer.count('agreement.quick-missed');
+        }
+        if (--awaited === 0) onAll(worst);
+      };
+      const holders = this.#options.holdersOf(key.token);
+      const accept = { record: intent ?? record, pages: pages?.[at++] ?? added, holders, span, onResult };
+      this.#phases.accept(accept, mode === 'prepared' ? 'write' : 'change');
+    }
   }
 
   #settle({ changes, parts }: Decided, { mode }: Ballot): RoundEnd {
@@ -589,10 +649,19 @@ export class Round {
   }
 }
 
+type Records = readonly NamedKey[];
+
 /** For each record, the pages that are sent with its accept. */
 type Pages = readonly (readonly RunPage[])[];
 
-const noPages: readonly RunPage[] = [];
+interface Proposal {
+  readonly decided: Decided;
+  readonly ballot: Ballot;
+  /** The key of the ledger, if the round is a transaction. */
+  readonly ledger: Uint8Array | undefined;
+  /** Undefined if no page was sent ahead. */
+  readonly pages: Pages | undefined;
+}
 
 const unanswered = {
   code: 'QUORUM_NOT_MET',
@@ -604,33 +673,20 @@ const unanswered = {
  * write an intent to it (C3).
  */
 function needsCutoff({ parts }: Decided, changes: readonly PendingUpdate[]): boolean {
-  return parts.some(
-    ({ part: { promised } }) =>
-      promised.newest === undefined &&
-      (changes.some(isRewrite) || (parts.length > 1 && (promised.cutoffMs ?? 0) > 0)),
-  );
+  for (const { part } of parts) {
+    const { newest, cutoffMs = 0 } = part.promised;
+    if (newest === undefined && (changes.some(isRewrite) || (parts.length > 1 && cutoffMs > 0))) return true;
+  }
+  return false;
 }
 
-function assertProposal({ parts, isTransaction }: Decided, { dot: ballot }: Ballot): void {
-  assert(
-    isTransaction || parts.length === 1 || !parts.some(({ isChanged }) => isChanged),
-    'a round that changes one of several records must be a transaction',
-  );
-  for (const { part, record } of parts) {
-    const base = part.promised.newest;
-    assert(
-      record.agreed && base?.isIntent !== true,
-      'a proposal must be a consensus version, and its base must not be an intent',
-    );
-    assert(
-      base === undefined || compareDots(record, base) > 0,
-      'a proposal must have a higher ballot than its base',
-    );
-    assert(
-      isTransaction ? compareDots(record, ballot) <= 0 : compareDots(record, ballot) === 0,
-      'a proposal must have the ballot of its round (or, in a transaction, an earlier dot)',
-    );
-  }
+/** How a round ends if it cannot propose. Without a prepare phase nothing was sent, so the next round can follow at once. */
+function failureOf({ mode }: Ballot): RoundEnd {
+  return mode === 'prepared' ? 'failed' : 'needs prepare';
+}
+
+function isSettled({ change }: Decided['changes'][number]): boolean {
+  return change.isSettled;
 }
 
 function isRewrite({ request }: PendingUpdate): boolean {

@@ -11,6 +11,7 @@ import type { TokenKey } from '../../core/record/key-bytes.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { holdsSiblings, shownVersion } from '../../core/siblings/sibling-record.ts';
 import type { Durations } from '../../core/durations.ts';
+import type { MaybePromise } from '../../core/maybe-promise.ts';
 import { limits } from '../../core/limits.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { valueBytesOf } from '../../core/record/record-value.ts';
@@ -148,20 +149,24 @@ export class Coordinator implements ClientRequests {
 
   /**
    * Waits for the admission of a request other than a simple read or write. Returns the refusal, or undefined if the request was admitted.
-   * After admission, `gate.leave` must be called.
+   * Returns a promise only if the request has to wait. After admission, `gate.leave` must be called.
    */
-  async enter(options: {
-    readonly client: WaitingClient | undefined;
-    readonly waitMsMax: number;
-  }): Promise<Refusal | undefined> {
+  enter(client: WaitingClient | undefined, waitMsMax: number): MaybePromise<Refusal | undefined> {
     if (this.#stopping) return this.#refusals.stopping;
-    if (!this.gate.tryEnter()) {
-      const admission = await this.gate.wait(options);
-      if (admission.kind === 'refused') return this.#refusalFor(admission.reason);
-    }
-    const endsRead = this.standstill.endsRead();
-    if (endsRead !== undefined) await endsRead;
-    if (!this.standstill.isLeftBehind(options.client)) return undefined;
+    if (this.gate.tryEnter()) return this.#checkAfterStall(client);
+    return this.gate
+      .wait({ client, waitMsMax })
+      .then((admission) =>
+        admission.kind === 'refused' ? this.#refusalFor(admission.reason) : this.#checkAfterStall(client),
+      );
+  }
+
+  #checkAfterStall(client: WaitingClient | undefined): MaybePromise<Refusal | undefined> {
+    return this.standstill.endsRead()?.then(() => this.#refuseIfGone(client)) ?? this.#refuseIfGone(client);
+  }
+
+  #refuseIfGone(client: WaitingClient | undefined): Refusal | undefined {
+    if (!this.standstill.isLeftBehind(client)) return undefined;
     this.gate.leave(notMeasured, false);
     return this.#refusals['client-gone'];
   }
@@ -196,7 +201,7 @@ export class Coordinator implements ClientRequests {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
     const untilMs = clock.monotonicNow() + timeoutMs;
-    const refusal = await this.enter({ client, waitMsMax: waitShare * timeoutMs });
+    const refusal = await this.enter(client, waitShare * timeoutMs);
     if (refusal !== undefined) return { kind: 'unavailable', answered: 0, required: r, ...refusal };
     try {
       return await this.#sender.scan({ ...request, r }, own, untilMs);

@@ -107,8 +107,10 @@ export class RequestRoutes {
    * orders could not share a batch, and would need separate RPCs.
    */
   #holdersOf(partition: number): Holders {
-    const known = this.#holders[partition];
-    if (known !== undefined) return known;
+    return (this.#holders[partition] ??= this.#findHolders(partition));
+  }
+
+  #findHolders(partition: number): Holders {
     const { placement } = this.#seen;
     const inOrder = (nodes: readonly NodeId[]): NodeId[] =>
       this.#members.filter((member) => nodes.includes(member));
@@ -122,7 +124,7 @@ export class RequestRoutes {
     const name = `${inOneOrder.before.join(' ')}/${inOneOrder.after.join(' ')}`;
     const holders = this.#byName.get(name) ?? inOneOrder;
     this.#byName.set(name, holders);
-    return (this.#holders[partition] = holders);
+    return holders;
   }
 
   #plan(partition: number): Route {

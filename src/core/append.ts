@@ -1,0 +1,9 @@
+/**
+ * Appends an item to a list that usually stays at one item, and returns the list to keep. An empty list is replaced, because V8 reserves
+ * space for 17 items on the first `push`.
+ */
+export function append<Item>(list: Item[], item: Item): Item[] {
+  if (list.length === 0) return [item];
+  list.push(item);
+  return list;
+}
