@@ -68,9 +68,9 @@ export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decid
   /** Request options for reads and blind writes. */
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context' | 'memory'> | undefined;
   /** Called with the outcome of each quorum read. It returns that outcome, or a refusal that replaces it. */
-  readonly onRead?: (read: ReadOutcome) => ReadOutcome;
+  onRead?(read: ReadOutcome): ReadOutcome;
   /** Called with the outcome of each quorum write and its index in `changes`. Some writes may succeed while others fail. */
-  readonly onWritten?: (outcome: WriteOutcome, at: number) => void;
+  onWritten?(outcome: WriteOutcome, at: number): void;
 }
 
 /** A frontend's access to the node. */
@@ -169,15 +169,16 @@ const notTouched = {
 
 function readEach(
   { node, gathering }: Store,
-  { client, options, onRead }: Work<unknown>,
+  work: Work<unknown>,
   keys: readonly Uint8Array[],
 ): Promise<readonly ReadOutcome[]> {
+  const { client, options } = work;
   const reads = new Array<ReadOutcome>(keys.length);
   let missing = keys.length;
   return new Promise((resolve, onThrown) => {
     for (const [at, key] of keys.entries()) {
       const read = readFor(node.partitioner, { key, client, ...options }, (outcome) => {
-        reads[at] = onRead?.(outcome) ?? outcome;
+        reads[at] = work.onRead?.(outcome) ?? outcome;
         if (--missing === 0) resolve(reads);
       });
       gathering.read(Object.assign(read, { onThrown }));

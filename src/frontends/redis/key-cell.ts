@@ -323,7 +323,8 @@ export class KeyCell {
   ): Result {
     if (event === '') return run(this, words);
     const { isThere, events } = this;
-    const [changes, named] = [this.#changes, events.length];
+    const changes = this.#changes;
+    const named = events.length;
     const expiresAtMs = event === 'set' ? this.expiresAtMs : 0;
     const result = run(this, words);
     if (this.#changes === changes || events.length > named) return result;
@@ -351,7 +352,7 @@ export class KeyCell {
       return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs, isExpiryOnly };
     const stored = storedOf(value, this.treesFromBytes);
     return 'value' in stored
-      ? { kind: 'put', ...stored, expiresAtMs, isExpiryOnly }
+      ? { kind: 'put', value: stored.value, contentType: stored.contentType, expiresAtMs, isExpiryOnly }
       : Object.assign(stored, { expiresAtMs, isExpiryOnly });
   }
 }

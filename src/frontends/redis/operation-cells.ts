@@ -6,6 +6,7 @@
  * quorums, without Paxos.
  */
 
+import { append } from '../../core/append.ts';
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
 import { matchesGlob } from '../../core/glob.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
@@ -62,16 +63,16 @@ export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
 
 /** The state that all runs of an operation share. */
 export interface OperationOfClients {
-  readonly way: OperationPath;
+  readonly path: OperationPath;
   /** Whether the work never modifies a value, so that it may share decoded values with other operations. */
   readonly sharesValues: boolean;
   /** The keys that the operation declared up front. */
-  readonly keys: readonly Buffer[];
+  readonly declaredKeys: readonly Buffer[];
   /** The view of the operation's database. */
   readonly server: ServerView;
-  /** The first key. `key` is its name in the database, and `stored` includes the database prefix. */
-  readonly key: Buffer;
-  readonly stored: Uint8Array;
+  /** The first key. `name` is its name in the database, and `key` includes the database prefix. */
+  readonly name: Buffer;
+  readonly key: Uint8Array;
   /** The clients on whose behalf the operation runs. Each of them needs permission for every key. */
   readonly sessions: readonly Session[];
   /** The random seed. All runs use the same seed, so that the reply matches the stored result. */
@@ -90,7 +91,7 @@ interface OperationCell {
   readonly cell: KeyCell;
 }
 
-const readingWays: ReadonlySet<OperationPath> = new Set(['read', 'plain read', 'look', 'no key']);
+const readingPaths: ReadonlySet<OperationPath> = new Set(['read', 'plain read', 'look', 'no key']);
 
 export class OperationCells implements OperationOfCells {
   readonly time: TimeBounds;
@@ -118,18 +119,18 @@ export class OperationCells implements OperationOfCells {
 
   /** Throws `CommandError` if the operation may not access its first key. */
   constructor(operation: OperationOfClients, held: HeldKeys, time: TimeBounds) {
-    const { server, way } = operation;
+    const { server, path } = operation;
     this.#operation = operation;
-    this.#isTogether = way === 'change' || way === 'read';
+    this.#isTogether = path === 'change' || path === 'read';
     this.#held = held;
     this.time = time;
     this.valueBytesMax = server.valueBytesMax;
     this.treesFromBytes = server.node.treesFromBytes;
     this.storesFieldExpiries = server.node.storesFieldExpiries;
     this.isWatched = server.monitors.size > 0;
-    this.isTrial = way === 'look';
+    this.isTrial = path === 'look';
     this.lastRead = operation.sharesValues ? server.lastRead : undefined;
-    this.#first = this.#cellOf(operation.stored, operation.key, server.database.index);
+    this.#first = this.#cellOf(operation.key, operation.name, server.database.index);
     this.first = this.#first.cell;
   }
 
@@ -160,16 +161,16 @@ export class OperationCells implements OperationOfCells {
 
   /** Returns the cell of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
   beside(name: Buffer, database: number, use?: 'once'): KeyCell {
-    const { server, way, keys } = this.#operation;
-    if (way === 'look') return new KeyCell(undefined, this, { name, database });
+    const { server, path, declaredKeys } = this.#operation;
+    if (path === 'look') return new KeyCell(undefined, this, { name, database });
     // An operation that does not use Paxos can access only its declared keys. If it declared just one, `name` has not been read from the
     // store.
-    if (!this.#isTogether && keys.length < 2) throw new KeyWanted(name);
+    if (!this.#isTogether && declaredKeys.length < 2) throw new KeyWanted(name);
     const view = database === server.database.index ? server : server.databases.at(database);
     if (view === undefined) throw new CommandError('ERR DB index is out of range');
     const stored = storedKeyOf(view.database, name);
     // Read-only cells need not be cached.
-    if (way === 'plain read') return this.#cellOf(stored, name, database).cell;
+    if (path === 'plain read') return this.#cellOf(stored, name, database).cell;
     if (equalBytes(stored, this.#first.stored)) return this.first;
     const text = textOf(stored);
     const known = this.#others?.get(text);
@@ -177,18 +178,18 @@ export class OperationCells implements OperationOfCells {
     if (this.#isTogether && !areTogether(server.node, this.#first.stored, stored))
       throw notTogether([this.#first.stored, stored]);
     const added = this.#cellOf(stored, name, database);
-    if (use === undefined || way !== 'read') (this.#others ??= new Map()).set(text, added);
+    if (use === undefined || path !== 'read') (this.#others ??= new Map()).set(text, added);
     return added.cell;
   }
 
   /** Returns a page of keys, adjusted for the operation's own changes. Throws `ListingWanted` if the page has not been fetched yet. */
   listKeys(query: KeyQuery): KeyListing {
-    const { listings, server, way } = this.#operation;
+    const { listings, server, path } = this.#operation;
     const listing = listings?.get(nameOfQuery(query));
     if (listing === undefined) throw new ListingWanted(query);
     const { cursor, pattern } = query;
     // The first page includes the keys that the operation itself has created.
-    const own = (cursor === '0' && way !== 'no key' ? this.#cells : []).filter(
+    const own = (cursor === '0' && path !== 'no key' ? this.#cells : []).filter(
       ({ stored, cell: { name, database } }) =>
         database === server.database.index &&
         (pattern === undefined || matchesGlob(pattern, name)) &&
@@ -208,13 +209,12 @@ export class OperationCells implements OperationOfCells {
   }
 
   #cellOf(stored: Uint8Array, name: Buffer, database: number): OperationCell {
-    const { server, way } = this.#operation;
+    const { server, path } = this.#operation;
     if (this.#isTogether && server.node.siblings.keys.has(keyBytes(stored)))
       throw new CommandError(
         `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings (concurrent versions), so it cannot be updated or read atomically`,
       );
-    if (!server.access.isOpen && way !== 'no key')
-      this.#check(stored, (user) => user.mayRead(stored) || (!readingWays.has(way) && user.mayWrite(stored)));
+    if (!server.access.isOpen && path !== 'no key') this.#checkUse(stored);
     return { stored, cell: new KeyCell(this.#held(stored), this, { name, database }) };
   }
 
@@ -229,14 +229,14 @@ export class OperationCells implements OperationOfCells {
 
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
   get changes(): readonly CellChange[] {
-    const changes: CellChange[] = [];
-    if (readingWays.has(this.#operation.way)) return changes;
+    let changes: CellChange[] = [];
+    if (readingPaths.has(this.#operation.path)) return changes;
     const { isOpen } = this.#operation.server.access;
     for (const { stored: key, cell } of this.#cells) {
       const { change } = cell;
       if (change.kind === 'keep') continue;
-      if (!isOpen) this.#check(key, (user) => user.mayWrite(key));
-      changes.push({ key, change, cell });
+      if (!isOpen) this.#checkWrite(key);
+      changes = append(changes, { key, change, cell });
     }
     return changes;
   }
@@ -262,6 +262,15 @@ export class OperationCells implements OperationOfCells {
   /** Whether every client of the operation may see this key in a listing. */
   #isKnownToAll(key: Uint8Array): boolean {
     return this.#operation.sessions.every((session) => session.has((user) => user.mayRead(key)));
+  }
+
+  #checkUse(key: Uint8Array): void {
+    const mayChange = !readingPaths.has(this.#operation.path);
+    this.#check(key, (user) => user.mayRead(key) || (mayChange && user.mayWrite(key)));
+  }
+
+  #checkWrite(key: Uint8Array): void {
+    this.#check(key, (user) => user.mayWrite(key));
   }
 
   /** Throws `CommandError` unless the user of every client passes `isAllowed`. */

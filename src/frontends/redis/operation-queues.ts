@@ -2,9 +2,13 @@
  * Per-key queues. Updates that arrive while another update of their key is in flight run as the next batch, in order. So a hot key is
  * decoded and written once per batch, and a pipeline does not pay for one Paxos round per command.
  *
+ * The proposer has per-key queues too (replica/consensus/key-queues.ts). They let updates share a Paxos round, but each update there still
+ * decodes and encodes the value, and takes a slot of admission control. Only the frontend can run several commands on one decoded value.
+ *
  * An update is rejected if it has not started within `limits.queueWaitMsMax`.
  */
 
+import { append } from '../../core/append.ts';
 import { limits } from '../../core/limits.ts';
 import { afterParts, type MaybeParts } from '../../core/parts.ts';
 import { RenewedMap } from '../../core/renewed-map.ts';
@@ -12,19 +16,27 @@ import type { Span } from '../../ports/tracing.ts';
 import { currentSpan } from './command-span.ts';
 import type { KeyCell } from './key-cell.ts';
 import { joinMsMax, batchCpuMsMax } from './redis-limits.ts';
-import { errorReply, type Reply } from './reply.ts';
+import { errorReply, type ErrorReply, type Reply } from './reply.ts';
 import type { ServerView, Session } from './session.ts';
-import { runInOrder, runOperation, type WantedOperation } from './operation.ts';
+import {
+  Operation,
+  runInOrder,
+  runOperation,
+  type OperationListener,
+  type WantedOperation,
+} from './operation.ts';
 import { replyOfThrown } from './store-replies.ts';
 
 /** One client's request in a batch. */
-interface Part extends Pick<WantedOperation, 'keys' | 'work'> {
+interface QueuedRequest extends Pick<WantedOperation, 'keys' | 'work'> {
   readonly session: Session;
   readonly span: Span | undefined;
   readonly settle: (reply: Reply) => void;
   /** The queue's `ageMs` when the request arrived. */
   readonly queuedAtMs: number;
 }
+
+const noKeys: readonly Buffer[] = [];
 
 const leftBehind = errorReply(
   'BUSY the client closed its connection while this node was stalled; nothing was changed',
@@ -51,53 +63,103 @@ export function changeInQueue(
   { keys, work }: Pick<WantedOperation, 'keys' | 'work'>,
 ): Promise<Reply> {
   const { server } = session;
-  const queues = queuesOf.get(server) ?? new RenewedMap();
-  if (queues.size === 0) queuesOf.set(server, queues);
-  return new Promise((settle) => {
-    const present = queues.get(name);
-    const queue = present ?? new Queue(server);
-    const span = server.isTraced ? currentSpan() : undefined;
-    queue.waiting.push({ session, keys, work, settle, span, queuedAtMs: queue.ageMs });
-    if (present === undefined) void queue.run(queues, name);
-    else queue.watchWaits();
-  });
+  let queues = queuesOf.get(server);
+  if (queues === undefined) queuesOf.set(server, (queues = new RenewedMap()));
+  const queue = queues.get(name) ?? new Queue(server, queues, name);
+  const span = server.isTraced ? currentSpan() : undefined;
+  return new Promise((settle) => queue.add({ session, keys, work, settle, span, queuedAtMs: queue.ageMs }));
 }
 
-class Queue {
-  readonly waiting: Part[] = [];
+/** A queue exists while it has requests. It runs one `Operation` at a time, for which it provides the keys and the work. */
+class Queue implements WantedOperation<readonly Reply[]>, OperationListener<readonly Reply[]> {
+  readonly way = 'change';
+  /** The keys that the requests of the current batch declare. */
+  keys: readonly Buffer[] = noKeys;
   /** A coarse clock for queue timeouts. It starts when the first request has to wait, and advances by `tickMs`. */
   ageMs = 0;
-  #cancelTick: (() => void) | undefined;
   readonly #server: ServerView;
-  /** The clients of the current batch. Their requests are at the head of `waiting`. */
+  readonly #queues: RenewedMap<string, Queue>;
+  readonly #name: string;
+  #waiting: QueuedRequest[] = [];
+  #isRunning = false;
+  #cancelTick: (() => void) | undefined;
+  /** The clients of the current batch. Their requests are at the head of `#waiting`. */
   #sessions: Session[] = [];
   #joinUntilMs = 0;
+  #isUnavailable = false;
 
-  constructor(server: ServerView) {
+  constructor(server: ServerView, queues: RenewedMap<string, Queue>, name: string) {
     this.#server = server;
+    this.#queues = queues;
+    this.#name = name;
+  }
+
+  add(request: QueuedRequest): void {
+    this.#waiting = append(this.#waiting, request);
+    if (this.#isRunning) return this.#watchWaits();
+    this.#isRunning = true;
+    this.#queues.set(this.#name, this);
+    this.#startBatch();
+  }
+
+  #startBatch(): void {
+    this.#joinUntilMs = this.#server.wallNow() + joinMsMax;
+    this.#isUnavailable = false;
+    const waiting = this.#waiting;
+    const only = waiting.length === 1 ? waiting[0] : undefined;
+    this.keys = only?.keys ?? waiting.flatMap(({ keys }, at) => (at === 0 ? keys : keys.slice(1)));
+    this.#sessions = waiting.map(sessionOf);
+    new Operation(this.#server, this.#sessions, this).start(this);
   }
 
   /**
-   * Drains the queue, then removes it from `queues`. The last check for requests and the removal must happen synchronously. A request that
+   * Starts the next batch, or else removes the queue. The check for requests and the removal must happen synchronously. A request that
    * arrived between these two steps would never run.
    */
-  async run(queues: RenewedMap<string, Queue>, name: string): Promise<void> {
-    queues.set(name, this);
-    while (this.waiting.length > 0) {
-      await this.#next();
-      this.#sessions = [];
-      if (this.ageMs > 0) this.#refuseLate();
-    }
+  #endBatch(): void {
+    this.#sessions = [];
+    if (this.ageMs > 0) this.#refuseLate();
+    if (this.#waiting.length > 0) return this.#startBatch();
     this.#cancelTick?.();
-    queues.delete(name);
+    this.#queues.delete(this.#name);
   }
 
-  watchWaits(): void {
+  /** The batch is recorded in the trace of one of its requests. */
+  get span(): Span | undefined {
+    return this.#waiting.find(({ span }) => span !== undefined)?.span;
+  }
+
+  onUnavailable(): void {
+    this.#isUnavailable = true;
+  }
+
+  resolve(answer: readonly Reply[] | ErrorReply): void {
+    if ('kind' in answer) return void this.#failBatch(answer);
+    // Requests that did not fit into the time slice come first in the next batch.
+    for (const reply of answer) this.#waiting.shift()?.settle(reply);
+    this.#endBatch();
+  }
+
+  reject(error: unknown): void {
+    this.resolve(replyOfThrown(error));
+  }
+
+  async #failBatch(answer: ErrorReply): Promise<void> {
+    const failed = this.#waiting.splice(0, this.#sessions.length);
+    this.#sessions = [];
+    // A single request may have aborted the whole batch: it met an error of the store, exceeded a limit, or used a key that is unavailable.
+    // In that case, retry each request separately.
+    const mayBeOfOne = failed.length > 1 && !this.#isUnavailable && !answer.text.startsWith('UNKNOWN ');
+    for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
+    this.#endBatch();
+  }
+
+  #watchWaits(): void {
     this.#cancelTick ??= this.#server.after(tickMs, () => {
       this.ageMs += tickMs;
       this.#cancelTick = undefined;
       this.#refuseLate();
-      this.watchWaits();
+      this.#watchWaits();
     });
   }
 
@@ -105,11 +167,11 @@ class Queue {
   #refuseLate(): void {
     const from = this.#sessions.length;
     let end = from;
-    while (this.#isLate(this.waiting[end])) end++;
-    if (end > from) for (const part of this.waiting.splice(from, end - from)) part.settle(this.#timeOut());
+    while (this.#isLate(this.#waiting[end])) end++;
+    if (end > from) for (const part of this.#waiting.splice(from, end - from)) part.settle(this.#timeOut());
   }
 
-  #isLate(part: Part | undefined): boolean {
+  #isLate(part: QueuedRequest | undefined): boolean {
     return part !== undefined && this.ageMs - part.queuedAtMs >= limits.queueWaitMsMax;
   }
 
@@ -118,52 +180,28 @@ class Queue {
     return waitedTooLong;
   }
 
-  async #next(): Promise<void> {
-    const { waiting } = this;
-    this.#joinUntilMs = this.#server.wallNow() + joinMsMax;
-    this.#join();
-    let isUnavailable = false;
-    const answer = await runOperation(this.#server, this.#sessions, {
-      way: 'change',
-      keys: waiting.flatMap(({ keys }, at) => (at === 0 ? keys : keys.slice(1))),
-      work: (cell) => this.#runAll(cell),
-      join: () => this.#join(),
-      onUnavailable: () => void (isUnavailable = true),
-      // The batch is recorded in the trace of one of its requests.
-      span: waiting.find((part) => part.span !== undefined)?.span,
-    }).catch(replyOfThrown);
-    if (!('kind' in answer)) {
-      // Requests that did not fit into the time slice come first in the next batch.
-      for (const reply of answer) waiting.shift()?.settle(reply);
-      return;
-    }
-    const failed = waiting.splice(0, this.#sessions.length);
-    this.#sessions = [];
-    // A single request may have aborted the whole batch: it met an error of the store, exceeded a limit, or used a key that is unavailable.
-    // In that case, retry each request separately.
-    const mayBeOfOne = failed.length > 1 && !isUnavailable && !answer.text.startsWith('UNKNOWN ');
-    for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
-  }
-
-  #join(): void {
+  join(): void {
     const sessions = this.#sessions;
-    if (sessions.length > 0 && this.#server.wallNow() > this.#joinUntilMs) return;
-    const isBegun = sessions.length > 0;
-    for (const { session } of this.waiting.slice(sessions.length)) {
+    const isOpen = sessions.length > 0 && sessions.length < this.#waiting.length;
+    if (!isOpen || this.#server.wallNow() > this.#joinUntilMs) return;
+    for (const { session } of this.#waiting.slice(sessions.length)) {
       // After this process has stalled (been frozen), a new batch waits until the node knows which connections closed during the stall. A
       // request must not bypass that check by joining a running batch.
       const { sentAfterStalls } = session;
-      if (isBegun && this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
+      if (this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
       sessions.push(session);
     }
   }
 
+  work(cell: KeyCell): MaybeParts<readonly Reply[]> {
+    const only = this.#sessions.length === 1 ? this.#waiting[0] : undefined;
+    // If the batch has only one request, an error aborts the whole operation, so that nothing is changed.
+    return only === undefined ? this.#runAll(cell) : afterParts(only.work(cell), asList);
+  }
+
   /** Runs as many requests as fit into the time slice. */
   #runAll(cell: KeyCell): MaybeParts<readonly Reply[]> {
-    const parts = this.waiting.slice(0, this.#sessions.length);
-    const first = parts[0];
-    // If the batch has only one request, an error aborts the whole operation, so that nothing is changed.
-    if (first !== undefined && parts.length === 1) return afterParts(first.work(cell), (reply) => [reply]);
+    const parts = this.#waiting.slice(0, this.#sessions.length);
     const { wallNow, node } = this.#server;
     const endMs = wallNow() + batchCpuMsMax;
     return runInOrder(
@@ -175,8 +213,16 @@ class Queue {
   }
 
   /** Runs a request from a failed batch on its own, since another request may have caused the failure. */
-  #runAlone(part: Part): Promise<Reply> {
+  #runAlone(part: QueuedRequest): Promise<Reply> {
     if (this.#isLate(part)) return Promise.resolve(this.#timeOut());
     return runOperation(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);
   }
+}
+
+function sessionOf({ session }: QueuedRequest): Session {
+  return session;
+}
+
+function asList(reply: Reply): readonly Reply[] {
+  return [reply];
 }

@@ -14,11 +14,11 @@ import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { TimeBounds } from '../../core/time-bounds.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
-import type { DecisionOnKeys, KeysToChange } from '../../replica/requests/change-request.ts';
+import type { ChangeOutcome, DecisionOnKeys, KeysToChange } from '../../replica/requests/change-request.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 import { carryOut, type Way, type Work } from '../execute-operation.ts';
 import { currentSpan } from './command-span.ts';
-import { storedKeyOf } from './database.ts';
+import { storedKeyOf, type Database } from './database.ts';
 import type { KeyListing, Repeated } from './key-cell.ts';
 import { listKeys } from './keys/key-pages.ts';
 import { LongOperation } from './long-operation.ts';
@@ -43,6 +43,7 @@ import {
   replyOfThrownWrite,
 } from './store-replies.ts';
 
+/** The arguments of an `Operation`. */
 export interface WantedOperation<Answer = Reply> extends Pick<
   Work<Answer>,
   'graceMs' | 'options' | 'onRead' | 'onWritten'
@@ -54,72 +55,32 @@ export interface WantedOperation<Answer = Reply> extends Pick<
   /** Set for a dry run that modifies no value. A plain read never does. */
   readonly sharesValues?: boolean;
   /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
-  readonly join?: (() => void) | undefined;
+  join?(): void;
   /** Called if the operation fails because the only record that it uses has no quorum, or because the node is overloaded. */
-  readonly onUnavailable?: (() => void) | undefined;
-  /** The key listings (pages of `SCAN` results) that the work has requested so far. */
-  readonly listings?: ReadonlyMap<string, KeyListing>;
+  onUnavailable?(): void;
   /** The tracing span; by default the span of the running command. */
   readonly span?: Span | undefined;
 }
 
-const noKey = Buffer.alloc(0);
-
-/**
- * Runs an operation. An operation that has clients is skipped if all of them have disconnected. Rejects with `KeyWanted` if the work
- * accesses an undeclared key that cannot be read on demand.
- */
-export async function runOperation<Answer>(
-  server: ServerView,
-  sessions: readonly Session[],
-  wanted: WantedOperation<Answer>,
-): Promise<Answer | ErrorReply> {
-  const operation = new Operation(server, sessions, wanted);
-  const way: Way = operation.way === 'look' ? 'plain read' : operation.way;
-  try {
-    const outcome = await carryOut(server, {
-      way,
-      key: operation.stored,
-      keys: wanted.keys.slice(1).map((other) => storedKeyOf(server.database, other)),
-      client: (way === 'change' ? undefined : sessions[0]) ?? operation,
-      decide: operation.decide,
-      graceMs: wanted.graceMs,
-      options: wanted.options,
-      onRead: (read) => operation.onRead(read),
-      onWritten: (written, at) => operation.onWritten(written, at),
-    });
-    if (outcome.kind !== 'done') {
-      const isUnavailable = 'code' in outcome && ['QUORUM_NOT_MET', 'OVERLOADED'].includes(outcome.code);
-      if (isUnavailable && operation.isOnOneRecord) wanted.onUnavailable?.();
-      return replyOfFailure(outcome, way);
-    }
-    const { answer } = outcome.answer;
-    if (answer instanceof ListingWanted) return await runWithListing(server, sessions, wanted, answer);
-    operation.onDone(outcome.answer, outcome);
-    return answer;
-  } catch (error) {
-    // The store reports a refused update as an outcome. After an exception, the update may have been committed.
-    if (way === 'change' && operation.hasChanged) return replyOfThrownWrite(error);
-    throw error;
-  }
+/** Receives the result of an operation. Exactly one method is called, once. */
+export interface OperationListener<Answer> {
+  resolve(answer: Answer | ErrorReply): void;
+  /** Called with `KeyWanted` if the work accesses an undeclared key that cannot be read on demand. */
+  reject(error: unknown): void;
 }
 
-/** Reads the key listing that an aborted run requested, and runs the operation again. */
-async function runWithListing<Answer>(
+type Listings = ReadonlyMap<string, KeyListing>;
+
+const noKey = Buffer.alloc(0);
+const noChanges: readonly CellChange[] = [];
+
+/** Runs an `Operation`, for callers that want a promise. */
+export function runOperation<Answer>(
   server: ServerView,
   sessions: readonly Session[],
   wanted: WantedOperation<Answer>,
-  { query }: ListingWanted,
 ): Promise<Answer | ErrorReply> {
-  const listings = new Map(wanted.listings);
-  // All clients of a batch have the same user, so the keys can be listed on behalf of any of them. From here on, no request may join the
-  // batch, because the listing would be older than that request.
-  const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
-  if (session === undefined || listings.size >= listingsMax) return tooManyListings;
-  const listing = await listKeys(session, query).catch(replyOfThrown);
-  if ('kind' in listing) return listing;
-  listings.set(nameOfQuery(query), listing);
-  return await runOperation(server, sessions, { ...wanted, join: undefined, listings });
+  return new Promise((resolve, reject) => new Operation(server, sessions, wanted).start({ resolve, reject }));
 }
 
 const tooManyListings = errorReply(
@@ -136,38 +97,102 @@ interface Run<Answer> {
 
 type OperationDecision<Answer> = DecisionOnKeys<Run<Answer>>;
 
-class Operation<Answer> implements OperationOfClients, WaitingClient {
+/** The operation is itself the request that the store receives. If it has clients, it is skipped once all of them have disconnected. */
+export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients, WaitingClient {
   readonly server: ServerView;
   readonly sessions: readonly Session[];
-  readonly way: OperationPath;
+  readonly path: OperationPath;
+  readonly way: Way;
   readonly sharesValues: boolean;
-  readonly keys: readonly Buffer[];
-  readonly key: Buffer;
-  readonly stored: Uint8Array;
+  readonly declaredKeys: readonly Buffer[];
+  readonly name: Buffer;
+  readonly key: Uint8Array;
+  readonly keys: readonly Uint8Array[] | undefined;
+  readonly client: WaitingClient;
+  readonly graceMs: number | undefined;
+  readonly options: Work<Answer>['options'];
   readonly seed: number;
-  readonly listings: ReadonlyMap<string, KeyListing> | undefined;
+  readonly listings: Listings | undefined;
   readonly span: Span | undefined;
   readonly #wanted: WantedOperation<Answer>;
   readonly #work = new LongOperation<OperationDecision<Answer>>();
   /** Whether any run has produced changes. */
-  hasChanged = false;
+  #hasChanged = false;
   /** The cells and changes of the last run. */
   #cells: OperationCells | undefined;
-  #changes: readonly CellChange[] = [];
+  #changes = noChanges;
 
-  constructor(server: ServerView, sessions: readonly Session[], wanted: WantedOperation<Answer>) {
-    const [key = noKey] = wanted.keys;
+  /** `listings` are the key listings (pages of `SCAN` results) that the work has requested so far. */
+  constructor(
+    server: ServerView,
+    sessions: readonly Session[],
+    wanted: WantedOperation<Answer>,
+    listings?: Listings,
+  ) {
+    const { keys } = wanted;
+    const { database } = server;
     this.server = server;
     this.sessions = sessions;
-    this.way = wanted.keys.length === 0 ? 'no key' : wanted.way;
-    this.sharesValues = this.way === 'plain read' || wanted.sharesValues === true;
-    this.keys = wanted.keys;
-    this.key = key;
-    this.stored = server.database.index === 0 ? key : storedKeyOf(server.database, key);
+    this.path = keys.length === 0 ? 'no key' : wanted.way;
+    this.way = this.path === 'look' ? 'plain read' : this.path;
+    this.sharesValues = this.path === 'plain read' || wanted.sharesValues === true;
+    this.declaredKeys = keys;
+    this.name = keys[0] ?? noKey;
+    this.key = database.index === 0 ? this.name : storedKeyOf(database, this.name);
+    this.keys = keys.length > 1 ? storedKeysOf(database, keys.slice(1)) : undefined;
+    this.client = (this.way === 'change' ? undefined : sessions[0]) ?? this;
+    this.graceMs = wanted.graceMs;
+    this.options = wanted.options;
     this.seed = server.random.below(seedsMax);
-    this.listings = wanted.listings;
+    this.listings = listings;
     this.span = server.isTraced ? (wanted.span ?? currentSpan()) : undefined;
     this.#wanted = wanted;
+  }
+
+  start(listener: OperationListener<Answer>): void {
+    try {
+      carryOut(this.server, this).then(
+        (outcome) => this.#onOutcome(outcome, listener),
+        (error: unknown) => this.#onThrown(error, listener),
+      );
+    } catch (error) {
+      this.#onThrown(error, listener);
+    }
+  }
+
+  #onOutcome(outcome: ChangeOutcome<Run<Answer>>, listener: OperationListener<Answer>): void {
+    let answer: Run<Answer>['answer'];
+    try {
+      answer = outcome.kind === 'done' ? this.#onDone(outcome.answer, outcome) : this.#onFailed(outcome);
+    } catch (error) {
+      return this.#onThrown(error, listener);
+    }
+    if (answer instanceof ListingWanted) void this.#restartWithListing(answer, listener);
+    else listener.resolve(answer);
+  }
+
+  #onFailed(outcome: Exclude<ChangeOutcome<unknown>, { readonly kind: 'done' }>): ErrorReply {
+    const isUnavailable = 'code' in outcome && ['QUORUM_NOT_MET', 'OVERLOADED'].includes(outcome.code);
+    if (isUnavailable && this.#isOnOneRecord) this.#wanted.onUnavailable?.();
+    return replyOfFailure(outcome, this.way);
+  }
+
+  #onThrown(error: unknown, listener: OperationListener<Answer>): void {
+    // The store reports a refused update as an outcome. After an exception, the update may have been committed.
+    if (this.way === 'change' && this.#hasChanged) listener.resolve(replyOfThrownWrite(error));
+    else listener.reject(error);
+  }
+
+  /** Reads the key listing that an aborted run requested, and runs the operation again. */
+  async #restartWithListing({ query }: ListingWanted, listener: OperationListener<Answer>): Promise<void> {
+    const { server, sessions } = this;
+    const listings = new Map(this.listings);
+    // All clients of a batch have the same user, so the keys can be listed on behalf of any of them.
+    const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
+    if (session === undefined || listings.size >= listingsMax) return listener.resolve(tooManyListings);
+    const listing = await listKeys(session, query).catch(replyOfThrown);
+    if ('kind' in listing) return listener.resolve(listing);
+    new Operation(server, sessions, this.#wanted, listings.set(nameOfQuery(query), listing)).start(listener);
   }
 
   /** Whether all clients have disconnected. */
@@ -180,9 +205,9 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
   }
 
   /** Whether the declared keys, and the keys that the last run accessed, are all stored in one record. */
-  get isOnOneRecord(): boolean {
+  get #isOnOneRecord(): boolean {
     const { node, database } = this.server;
-    const keys = [...this.keys.map((key) => storedKeyOf(database, key)), ...(this.#cells?.storedKeys ?? [])];
+    const keys = [...storedKeysOf(database, this.declaredKeys), ...(this.#cells?.storedKeys ?? [])];
     return new Set(keys.map((key) => keyText(keyBytes(node.groupOf(key) ?? key)))).size === 1;
   }
 
@@ -197,11 +222,12 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
   };
 
   #run(held: KeysToChange, time: TimeBounds): MaybeParts<OperationDecision<Answer>> {
-    this.#wanted.join?.();
+    // No request may join once a listing was read, because the listing would be older than that request.
+    if (this.listings === undefined) this.#wanted.join?.();
     const cells = (this.#cells = new OperationCells(this, held, time));
     return afterParts(this.#wanted.work(cells.first), (answer) => {
       const changes = (this.#changes = cells.changes);
-      this.hasChanged ||= changes.length > 0;
+      this.#hasChanged ||= changes.length > 0;
       return { changes, answer: { answer, cells, changes } };
     });
   }
@@ -212,7 +238,7 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
   }
 
   onRead(read: ReadOutcome): ReadOutcome {
-    if (this.way === 'plain read') this.sessions[0]?.onRead(read);
+    if (this.path === 'plain read') this.sessions[0]?.onRead(read);
     return this.#wanted.onRead?.(read) ?? read;
   }
 
@@ -223,9 +249,10 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
   }
 
   /** Called once a run has taken effect. */
-  onDone({ cells, changes }: Run<Answer>, outcome: Written): void {
+  #onDone({ answer, cells, changes }: Run<Answer>, outcome: Written): Run<Answer>['answer'] {
     if (this.way === 'change' && changes.length > 0) this.#tell(changes, outcome);
     void cells?.messages?.send();
+    return answer;
   }
 
   /** Records applied changes in the clients' sessions, and raises their keyspace events. */
@@ -233,14 +260,19 @@ class Operation<Answer> implements OperationOfClients, WaitingClient {
     const { keyEvents, node } = this.server;
     for (const session of this.sessions) {
       session.countHolders(acknowledged);
-      for (const { key, change } of session.changed === undefined ? [] : changes) {
+      if (session.changed === undefined) continue;
+      for (const { key, change } of changes) {
         // A key in a key group is stored inside the group's record. Deleting it leaves no tombstone, so there is no version to record.
         const isGone = change.kind === 'delete' && node.groupOf(key) !== undefined;
-        session.changed?.set(keyText(keyBytes(key)), isGone ? noDot : dot);
+        session.changed.set(keyText(keyBytes(key)), isGone ? noDot : dot);
       }
     }
     if (keyEvents.isOn) for (const { cell } of changes) keyEvents.tell(cell.name, cell.events, cell.database);
   }
+}
+
+function storedKeysOf(database: Database, keys: readonly Buffer[]): readonly Uint8Array[] {
+  return keys.map((key) => storedKeyOf(database, key));
 }
 
 interface Written {
