@@ -65,7 +65,7 @@ export async function startVersion(
  * - the anti-entropy that must finish before its "not found" replies count towards read quorums;
  * - agreement on the cluster's compatibility level, without which requests are briefly delayed.
  */
-async function isSettled(url: URL): Promise<boolean> {
+export async function isSettled(url: URL): Promise<boolean> {
   const { level, members } = clusterSchema.parse(JSON.parse(await textOf(new URL('/cluster', url))));
   const areEqual = members.every(({ speaks, up }) => up && speaks === level);
   return areEqual && (await textOf(new URL('/debug/ae', url))).includes('"complete":true');
