@@ -4,44 +4,14 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 
+import { createDeferred } from '../../src/core/open-promise.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { decodeMessage } from '../../src/protocol/message-codec.ts';
+import { limitMemory } from '../../src/sim/clients/scarce-memory.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';
-import { pushedTo, SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
-import {
-  apiOf,
-  bytes,
-  kill,
-  playOnStage,
-  second,
-  type Stage,
-  type StageOptions,
-} from '../support/replica/stage-harness-contract.ts';
-
-interface Workers extends Stage {
-  /** The workers of the first node. */
-  readonly workers: readonly SimNode[];
-  readonly connect: (worker: SimNode) => SimulatedRedisClient;
-  /** The sum of a counter over all running members. */
-  readonly count: (name: string) => number;
-}
-
-function withWorkers(
-  workers: number,
-  options: StageOptions,
-  story: (stage: Workers) => Promise<void>,
-): Promise<void> {
-  return playOnStage({ nodes: 3 * workers, workers, groups: ['{}'], ...options }, async (stage) => {
-    const redis = new SimulatedRedis(stage.world);
-    const connect = (worker: SimNode): SimulatedRedisClient =>
-      redis.connect(worker) ?? assert.fail('the worker is down');
-    const own = stage.nodes.slice(0, workers);
-    for (const worker of own) connect(worker);
-    const count = (name: string): number =>
-      stage.nodes.reduce((sum, { api }) => sum + (api?.counters()[name] ?? 0), 0);
-    await story({ ...stage, workers: own, connect, count });
-  });
-}
+import { pushedTo, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
+import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
+import { apiOf, bytes, kill, second } from '../support/replica/stage-harness-contract.ts';
 
 interface Pair extends Workers {
   /** The worker that is a replica of the key. */
@@ -51,12 +21,8 @@ interface Pair extends Workers {
   readonly client: SimulatedRedisClient;
 }
 
-function withPair(
-  key: string,
-  story: (stage: Pair) => Promise<void>,
-  options: StageOptions = {},
-): Promise<void> {
-  return withWorkers(2, options, async (stage) => {
+function withPair(key: string, story: (stage: Pair) => Promise<void>): Promise<void> {
+  return withWorkers(2, {}, async (stage) => {
     const { owners } = stage.node(1).placementOf(bytes(key));
     const replica = stage.workers.find(({ id }) => owners.includes(id));
     const other = stage.workers.find((worker) => worker !== replica);
@@ -64,48 +30,6 @@ function withPair(
     await story({ ...stage, replica, other, client: stage.connect(other) });
   });
 }
-
-/** Sends `INCR`s through 64 connections to all workers of one node. The round trip takes 0.4 ms, and an fsync 1 ms. */
-async function increment(
-  stage: Workers,
-  total: number,
-  keyOf: (at: number) => string,
-): Promise<{ perSecond: number; prepares: number }> {
-  const { world, cluster, workers, connect, count } = stage;
-  cluster.network.conditions = { ...cluster.network.conditions, delayMicrosMin: 180, delayMicrosMax: 220 };
-  for (const node of cluster.nodes)
-    node.latency = { operationMicrosMax: 1, syncMicrosMin: 900, syncMicrosMax: 1_100 };
-  const before = count('agreement.rounds');
-  let sent = 0;
-  const run = async (number: number): Promise<void> => {
-    const client = connect(workers[number % workers.length] ?? assert.fail());
-    await world.sleep(1 + world.random.below(1_000));
-    while (sent < total) assert.equal(typeof (await client.ask(`INCR ${keyOf(sent++)}`)), 'number');
-  };
-  const tookMs = await stage.timeMs(() =>
-    Promise.all(Array.from({ length: 64 }, (_, number) => run(number))),
-  );
-  return { perSecond: (1_000 * total) / tookMs, prepares: count('agreement.rounds') - before };
-}
-
-test('with 8 workers, few updates need a prepare phase, and a hot counter keeps 0.4 of its rate', async (t) => {
-  const total = 2_000;
-  const rates: number[] = [];
-  for (const workers of [1, 8]) {
-    await withWorkers(workers, {}, async (stage) => {
-      const { prepares } = await increment(stage, total, (at) => `count:${(at * 7) % 1_000}`);
-      assert.ok(prepares <= 0.05 * total, `${prepares} prepare phases`);
-      const { perSecond } = await increment(stage, total, () => 'hot');
-      assert.equal(await stage.connect(stage.machine(1)).ask('GET hot'), String(total));
-      t.diagnostic(
-        `${workers} workers: ${prepares} prepare phases in ${total} updates; hot counter ${Math.round(perSecond)}/s`,
-      );
-      rates.push(perSecond);
-    });
-  }
-  const [ofOne = 0, ofEight = 0] = rates;
-  assert.ok(ofEight >= 0.4 * ofOne, `${ofEight} against ${ofOne} updates a second`);
-});
 
 test('commands, scripts and transactions on one key group are forwarded, and reads and blocking commands are not', () =>
   withPair('{q}a', async ({ client, count, connect, replica }) => {
@@ -198,6 +122,29 @@ test('an update that must run locally waits for the forwarded updates of its key
       ['SADD k 1', `SREM k ${tooMany}`, 'SADD k 1'].map((request) => client.ask(request)),
     );
     assert.deepEqual([replies, count('workers.forwarded')], [[1, 1, 1], 3]);
+  }));
+
+test('a script that also uses a key outside its group waits for the forwarded scripts of that group', () =>
+  withPair('{q}list', async ({ client, slowDown, nodes, replica }) => {
+    slowDown(nodes.indexOf(replica) + 1, 20);
+    const push = 'EVAL return(redis.call([[rpush]],KEYS[1],0))';
+    const requests = [`${push} 1 {q}list`, `${push} 2 {q}list outside`, `${push} 1 {q}list`];
+    assert.deepEqual(await Promise.all(requests.map((request) => client.ask(request))), [1, 2, 3]);
+  }));
+
+test('an early script that pushes changes nothing until the earlier writes of its connection have finished', () =>
+  withPair('k', async ({ client, connect, other, world }) => {
+    const finished = createDeferred<void>();
+    let areRunning = true;
+    limitMemory(client.session, world, world.random.fork('memory'));
+    const earlierWrites = { areRunning: () => areRunning, finished: () => finished.promise };
+    Object.assign(client.session.request ?? assert.fail(), { earlierWrites });
+    const reply = client.ask('EVAL return(redis.call([[rpush]],KEYS[1],0)) 1 k');
+    await world.sleep(second);
+    assert.equal(await connect(other).ask('LLEN k'), 0);
+    areRunning = false;
+    finished.resolve();
+    assert.equal(await reply, 1);
   }));
 
 test('an update with a large reply changes nothing on the replica, and runs locally before the later ones', () =>

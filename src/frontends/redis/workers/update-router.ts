@@ -40,23 +40,17 @@ export function routeUpdate(
   workers: WorkersApi,
   update: RoutedUpdate,
 ): Reply | Promise<Reply> {
-  const record = session.isFarAway ? undefined : findOnlyRecord(session, update.keys);
-  if (record === undefined) return update.runHere();
+  const [first] = update.keys;
+  if (first === undefined || session.isFarAway) return update.runHere();
   let router = routers.get(session);
   if (router === undefined) routers.set(session, (router = new UpdateRouter(session, workers)));
-  return router.run(record, update);
+  return router.run(recordOf(session, first), update);
 }
 
-/** The stored key of the record that holds all these keys; undefined if there is no such record. */
-function findOnlyRecord(session: Session, keys: readonly Buffer[]): Uint8Array | undefined {
-  let record: Uint8Array | undefined;
-  for (const key of keys) {
-    const stored = session.storedKeyOf(key);
-    const own = session.node.groupOf(stored) ?? stored;
-    if (record !== undefined && !equalBytes(record, own)) return undefined;
-    record = own;
-  }
-  return record;
+/** The stored key of the record that holds a key. */
+function recordOf(session: Session, key: Buffer): Uint8Array {
+  const stored = session.storedKeyOf(key);
+  return session.node.groupOf(stored) ?? stored;
 }
 
 const routers = new WeakMap<Session, UpdateRouter>();
@@ -65,7 +59,7 @@ const { workerRequestBytesMax } = clientLimits;
 /** The heap that the receiver needs for each argument, apart from its bytes. */
 const argumentHeapBytes = 100;
 
-/** The unanswered updates of one record. */
+/** The unanswered updates whose first key is in one record. */
 interface Route {
   readonly name: string;
   readonly record: Uint8Array;
@@ -119,7 +113,7 @@ class UpdateRouter {
   #startWaiting(route: Route): void {
     const replica = this.#mayForward() ? this.#workers.workerFor(route.record) : undefined;
     for (let entry = route.waiting[0]; entry !== undefined; entry = route.waiting[0]) {
-      const portable = replica === undefined ? undefined : this.#makePortable(entry.update);
+      const portable = replica === undefined ? undefined : this.#makePortable(entry);
       const worker = portable && replica;
       const isJoining =
         worker === undefined
@@ -146,8 +140,10 @@ class UpdateRouter {
 
   /** Returns the calls in a form that another worker can run, and their size. Returns undefined if the update must run here. */
   #makePortable({
-    calls,
-  }: RoutedUpdate): { readonly calls: readonly Call[]; readonly bytes: number } | undefined {
+    update: { calls, keys },
+    route,
+  }: Entry): { readonly calls: readonly Call[]; readonly bytes: number } | undefined {
+    if (!keys.every((key) => equalBytes(recordOf(this.#session, key), route.record))) return undefined;
     const portable: Call[] = [];
     let bytes = 0;
     for (const { command, words } of calls) {

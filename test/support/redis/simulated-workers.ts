@@ -1,0 +1,32 @@
+/** A simulated cluster of three nodes with workers. The workers of the first node serve Redis clients. */
+
+import assert from 'node:assert/strict';
+
+import type { SimNode } from '../../../src/sim/sim-node.ts';
+import { playOnStage, type Stage, type StageOptions } from '../replica/stage-harness-contract.ts';
+import { SimulatedRedis, type SimulatedRedisClient } from './simulated-redis.ts';
+
+export interface Workers extends Stage {
+  /** The workers of the first node. */
+  readonly workers: readonly SimNode[];
+  readonly connect: (worker: SimNode) => SimulatedRedisClient;
+  /** The sum of a counter over all running members. */
+  readonly count: (name: string) => number;
+}
+
+export function withWorkers(
+  workers: number,
+  options: StageOptions,
+  story: (stage: Workers) => Promise<void>,
+): Promise<void> {
+  return playOnStage({ nodes: 3 * workers, workers, groups: ['{}'], ...options }, async (stage) => {
+    const redis = new SimulatedRedis(stage.world);
+    const connect = (worker: SimNode): SimulatedRedisClient =>
+      redis.connect(worker) ?? assert.fail('the worker is down');
+    const own = stage.nodes.slice(0, workers);
+    for (const worker of own) connect(worker);
+    const count = (name: string): number =>
+      stage.nodes.reduce((sum, { api }) => sum + (api?.counters()[name] ?? 0), 0);
+    await story({ ...stage, workers: own, connect, count });
+  });
+}
