@@ -25,8 +25,8 @@ const furtherKindsMax = 3;
 const gapsMicros = [1_000, 10_000, 100_000, 1_000_000];
 const lookAfterMicrosMax = 1_000_000;
 const rushMicros = 1_000_000;
-/** Most TTLs outlast the run, like the TTLs of sessions. */
-const longTtlMs = 86_400_000;
+/** Most TTLs outlast the run, like the TTLs of sessions. That includes the two days by which a long outage may advance the clocks. */
+const longTtlMs = 7 * 86_400_000;
 const shortTtlMsMax = 3_000;
 const lockTtlsMs = [100, 300, 1_000];
 const contendersPerLock = 2;
