@@ -6,6 +6,14 @@ const twoRegions = ['src/replica/regions/regions.test.ts'];
 
 export const regionMutations: readonly Mutation[] = [
   {
+    name: 'adopted-collection-keeps-its-tree',
+    guarantee: 'a partial failover applies a collection of any size',
+    file: 'src/replica/consensus/key-state.ts',
+    find: "if (change.kind === 'put-trees') this.#began = change.createdBy ?? this.#began;",
+    replace: '',
+    tests: ['src/replica/regions/partial-failover.test.ts'],
+  },
+  {
     name: 'region-floors-wait-for-all',
     guarantee: 'a delete is kept until the owners of all regions have it',
     file: 'src/replica/floor/stability-floor.ts',

@@ -13,7 +13,6 @@ import { noDot, type Dot } from '../../core/record/dot.ts';
 import { decideFailoverFate } from '../../core/consensus/failover-version.ts';
 import { StoreError } from '../../core/errors.ts';
 import { compareTimes } from '../../core/hybrid-logical-clock.ts';
-import type { PageTree } from '../../core/pages/page-tree.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -21,7 +20,7 @@ import type { Homes, LateVersion } from '../../core/ring/homes.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { decodeSiblings, siblingsType } from '../../core/siblings/sibling-bytes.ts';
 import { sleep } from '../../ports/clock.ts';
-import { withPages } from '../pages/tree-pages.ts';
+import type { TreePages } from '../pages/tree-pages.ts';
 import { notMeasured } from '../requests/admission-gate.ts';
 import {
   changeOfWrite,
@@ -32,7 +31,6 @@ import {
   type ChangeTogetherRequest,
   type Decision,
   type DecisionOnKeys,
-  type HeldValue,
 } from '../requests/change-request.ts';
 import { readFor, readOnce, type ReadRequest, type WriteRequest } from '../requests/client-request.ts';
 import type { Agreement, NodeContext } from '../node-context.ts';
@@ -269,24 +267,18 @@ export class AtomicUpdates implements Agreement {
     const base = read.record;
     const fate = decideFailoverFate(record, base, late);
     if (fate === 'superseded') return 'settled';
-    const ofRecord = fate === 'adopt' ? pages.pagesOf(record) : undefined;
-    const [home] = (read.kind === 'found' ? pages.pagesOf(base)?.trees : undefined) ?? [];
-    const adopted = await withPages(ofRecord, (): Change => {
-      if (fate === 'override') return keep;
-      const value = heldValueOf(record, clock.wallNow(), ofRecord);
-      return Object.assign(adoptionOf(value, home), { written: writtenOf(record) });
-    });
-    if (adopted === undefined) return 'failed';
+    const change =
+      fate === 'override' ? keep : createAdoption(record, pages.pagesOf(record), clock.wallNow());
     const decide: ChangeTogetherRequest<boolean>['decide'] = (held) => {
       const written = held.writeTimesOf?.(key)?.written ?? noDot;
       const isSame =
         base === undefined
           ? held(key) === undefined && written.wallMs <= late.sinceMs
           : compareTimes(written, writtenOf(base)) === 0;
-      return { changes: isSame ? [{ key, change: adopted.result }] : [], answer: isSame };
+      return { changes: isSame ? [{ key, change }] : [], answer: isSame };
     };
     const outcome = await this.#agree({ key, decide }, 'settling');
-    // A collection that is too large for one update can never be adopted, and must not hold up the reconciliation of the other keys.
+    // A value above this region's size limit can never be adopted, and must not hold up the reconciliation of the other keys.
     if (outcome.kind === 'refused' && outcome.code === 'VALUE_TOO_LARGE') return 'settled';
     if (outcome.kind !== 'done') return 'failed';
     if (outcome.answer) observer.count('regions.adopted');
@@ -352,14 +344,12 @@ const keep: Change = { kind: 'keep' };
 /** Each replica of the key may be adopting at the same time. After this many tries, anti-entropy fetches the version again. */
 const adoptionTriesMax = 3;
 
-/**
- * Returns the `Change` that sets a key to this value. The pages of a large value are copied, unless they are already in `home`, the key's
- * current B+tree.
- */
-function adoptionOf(value: HeldValue | undefined, home: PageTree | undefined): Change {
-  return value
-    ? changeTo({ ...value, trees: value.trees?.map((tree) => tree.within(home)) })
-    : { kind: 'delete' };
+/** Returns the `Change` that sets a key to the value of another region's record. A large collection keeps its B+tree. */
+function createAdoption(record: StoredRecord, pages: TreePages | undefined, nowMs: number): Change {
+  const [value, written] = [heldValueOf(record, nowMs, pages), writtenOf(record)];
+  if (value === undefined) return { kind: 'delete', written };
+  const change = changeTo(value, written);
+  return change.kind === 'put-trees' ? { ...change, createdBy: pages?.value.began } : change;
 }
 
 /**

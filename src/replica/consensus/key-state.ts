@@ -114,7 +114,7 @@ export class KeyState {
   /** The id of the key's current version, which may be a tombstone. */
   #dot: Dot | undefined;
   /** The id of the version that created the key's B+tree; undefined if the value is not a tree. */
-  readonly #began: Uint8Array | undefined;
+  #began: Uint8Array | undefined;
   /** Whether the base expired so long ago that a rewrite stores a tombstone in its place. */
   readonly #isLongExpired: boolean;
   #isChanged = false;
@@ -192,6 +192,7 @@ export class KeyState {
     const { contentType = '', expiresAtMs = 0 } = change;
     const value = change.kind === 'put' ? change.value : noBytes;
     const trees = change.kind === 'put' ? undefined : change.trees;
+    if (change.kind === 'put-trees') this.#began = change.createdBy ?? this.#began;
     this.#held = heldOf({ value, contentType, expiresAtMs, dot }, trees);
   }
 

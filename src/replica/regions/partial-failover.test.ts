@@ -72,6 +72,33 @@ for (const nodes of [3, 5]) {
     }));
 }
 
+for (const nodes of [3, 5]) {
+  test(`collections that one update could not copy are applied whole, on ${nodes} nodes`, () =>
+    playInRegions({ nodes, valueBytesMax: 20_000 }, async (regions) => {
+      const { eu, us, until, world } = regions;
+      const ask = await linked(regions);
+      const keys = ['order:new', 'order:recreated', 'order:extended'];
+      const entry = 'x'.repeat(200);
+      const push = (key: string, times: number): Promise<unknown> =>
+        ask(eu.nodes[0], ...Array.from({ length: times }, () => `RPUSH ${key}${` ${entry}`.repeat(50)}`));
+      for (const key of keys.slice(1)) await push(key, 2);
+      await until(() => areInSync(regions));
+      regions.cut();
+      await ask(eu.nodes[0], 'DEL order:recreated');
+      for (const key of keys) await push(key, 12);
+      await takeOver(regions, 'order:');
+      await reconcile(regions);
+      for (const key of keys) await ask(us.nodes[0], `RPUSH ${key} ${entry}`);
+      // The pages must be in the new home region, and survive its garbage collection.
+      regions.cut();
+      await world.sleep(30 * second);
+      for (const [index, key] of keys.entries()) {
+        const expected = Array.from({ length: index === 2 ? 701 : 601 }, () => entry);
+        assert.deepEqual(await ask(us.nodes[1], `LRANGE ${key} 0 -1`), expected, key);
+      }
+    }));
+}
+
 test('a write of the former home is applied although the new home has rewritten the older value', () =>
   playInRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;

@@ -69,6 +69,11 @@ export type Change =
   | {
       readonly kind: 'put-trees';
       readonly trees: readonly PageTree[];
+      /**
+       * Set if `trees` are stored under this key already, but not as its current value: the version that created them (`TreeValue`).
+       * The replicas then fetch the pages that they lack, so the size of the collection is not limited.
+       */
+      readonly createdBy?: Uint8Array | undefined;
       readonly contentType: string;
       readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;

@@ -42,7 +42,8 @@ export function playInRegions(
     readonly nodes?: number;
     readonly timing?: Partial<Timing>;
     readonly isAged?: boolean;
-  } & Pick<NodeConfig, 'foundingLevel' | 'upgrade'>,
+  } & Pick<NodeConfig, 'foundingLevel' | 'upgrade'> &
+    Partial<Pick<NodeConfig, 'valueBytesMax'>>,
   story: (regions: TwoRegions) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
