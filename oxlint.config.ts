@@ -41,7 +41,7 @@ const exceptions = [
   'src/sim/kernel/drain.ts',
   // The Redis frontend takes its words as Buffers. No browser loads this file.
   'src/sim/clients/sim-redis.ts',
-  // The client must hash keys as the nodes do. The one file that it imports has no imports itself.
+  // The client must hash keys as the nodes do. It imports only the partitioner and the hash.
   'src/client/ring.ts',
 ];
 
