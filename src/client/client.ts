@@ -48,6 +48,7 @@ import {
   type NewValue,
 } from './replaced-value.ts';
 import { isolatesRequests } from './runtime.ts';
+import type { Siblings, Written } from './results.ts';
 import { redirected, StoreError } from './store-error.ts';
 import { openSubscription, type Message, type SubscribeOptions, type Subscription } from './subscription.ts';
 import {
@@ -98,6 +99,7 @@ export type {
 export type { Found, Key, Sum } from './found.ts';
 export type { Limited } from './rate-limit.ts';
 export type { CommandArgument, CommandReply } from './redis-command.ts';
+export type { Sibling, Siblings, Written } from './results.ts';
 export type { Held, LockOptions } from './lock.ts';
 export type { NewValues, SetOptions, Transaction, ValuesOrNone } from './transaction.ts';
 export type { Message, SubscribeOptions, Subscription } from './subscription.ts';
@@ -108,34 +110,8 @@ export type ReadOutcome<Value> = OutcomeOf<Key, Found<Value> | undefined>;
 /** The outcome for one key of `putMany`: either `result`, as `put` returns it, or `error`. */
 export type WriteOutcome = OutcomeOf<Key, Written>;
 
-/** The result of `siblings`. */
-export interface Siblings<Value> {
-  /** The concurrent values, oldest first; empty if the key does not exist. */
-  readonly siblings: readonly Sibling<Value>[];
-  /** The causal context. Pass it as `context` to a write to replace all of these siblings. */
-  readonly context: string;
-}
-
-/** One of the concurrent values of a key. */
-export interface Sibling<Value> {
-  readonly value: Value;
-  readonly version: string;
-  /** Unix time in milliseconds, by the clock of the node that coordinated the write. */
-  readonly writtenAtMs: number;
-}
-
 /** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
-
-/** The result of a write or delete. */
-export interface Written {
-  /** The new version; see `Found.version`. */
-  readonly version: string;
-  /** The number of replicas that had the write on disk when the node replied. The other replicas still receive it. */
-  readonly acknowledged: number;
-  /** The causal context, present only for keys that keep siblings. To replace this value, pass it as `context` to the next write. */
-  readonly context?: string;
-}
 
 /** Creates a client for the cluster of the given nodes. One address is enough; with several, the client fails over when a node is down. */
 export function connect(nodes: string | readonly string[], options: ConnectOptions = {}): Client {
