@@ -35,10 +35,17 @@ export interface ClockReading {
 export function majorityBounds(readings: readonly ClockReading[], clocks: number): ClockReading {
   const majority = Math.floor(clocks / 2) + 1;
   if (readings.length < majority) return { leastMs: -Infinity, mostMs: Infinity };
-  const least = readings.map(({ leastMs }) => leastMs).sort((left, right) => right - left);
-  const most = readings.map(({ mostMs }) => mostMs).sort((left, right) => left - right);
-  return { leastMs: least[majority - 1] ?? -Infinity, mostMs: most[majority - 1] ?? Infinity };
+  if (times.length !== readings.length) times = new Float64Array(readings.length);
+  let at = 0;
+  for (const { leastMs } of readings) times[at++] = leastMs;
+  const leastMs = times.sort()[readings.length - majority] ?? -Infinity;
+  at = 0;
+  for (const { mostMs } of readings) times[at++] = mostMs;
+  return { leastMs, mostMs: times.sort()[majority - 1] ?? Infinity };
 }
+
+/** Scratch space. A busy node computes the bounds every millisecond, and sorting an ordinary array allocates over a kilobyte. */
+let times = new Float64Array(0);
 
 /** Bounds with no uncertainty, for operations that use only one clock. */
 export function exactTime(nowMs: number): TimeBounds {

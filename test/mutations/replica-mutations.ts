@@ -155,7 +155,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'lost-is-not-vouched-for',
     guarantee: 'a node whose disk lost something acknowledged is not vouched for',
     file: 'src/replica/requests/replica-reads.ts',
-    find: 'if (!vouchesFor(partition)) doubt(at);',
+    find: 'if (!vouchesFor(partition)) markUnsure(held, at);',
     replace: '',
     tests: ['src/replica/request-handler.test.ts'],
   },

@@ -33,15 +33,17 @@ export function keyText({ source, keyStart, keyLength }: KeyBytes): string {
   // Appending single characters would build a rope, which the next `Map` lookup has to flatten.
   let text = '';
   for (let from = 0; from < keyLength; from += charactersPerCall) {
-    const codes = new Array<number>(Math.min(charactersPerCall, keyLength - from));
-    for (let at = 0; at < codes.length; at++) codes[at] = source[keyStart + from + at] ?? outOfRange();
+    const length = Math.min(charactersPerCall, keyLength - from);
+    const codes = (codesByLength[length] ??= new Array<number>(length).fill(0));
+    for (let at = 0; at < length; at++) codes[at] = source[keyStart + from + at] ?? outOfRange();
     text += String.fromCharCode(...codes);
   }
   return text;
 }
 
-/** Keeps the arguments of one call far below the size of the stack. */
-const charactersPerCall = 1_024;
+const charactersPerCall = 128;
+/** Scratch space for the arguments of `String.fromCharCode`. */
+const codesByLength = new Array<number[] | undefined>(charactersPerCall + 1).fill(undefined);
 
 /** Returns the key as a `Uint8Array`, without copying it. */
 export function keyOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array {

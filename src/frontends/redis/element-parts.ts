@@ -42,8 +42,7 @@ function* partByPart(
   onKey: KeyHandler,
   answer: 'sum' | 'last',
 ): Parts<Reply> {
-  const { events } = cell;
-  const eventsBefore = events.length;
+  const eventsBefore = cell.events.length;
   const replies: Reply[] = [];
   for (const words of parts) {
     if (replies.length > 0) yield;
@@ -58,8 +57,8 @@ function* partByPart(
     cell.makeEdits();
   }
   // Each part has raised the same keyspace events, so remove the duplicates.
-  const told = new Set(events.splice(eventsBefore));
-  events.push(...told);
+  const told = new Set(cell.events.splice(eventsBefore));
+  cell.events.push(...told);
   const [last = integerReply(0)] = replies.slice(-1);
   if (answer === 'last' || last.kind !== 'integer') return last;
   return integerReply(

@@ -8,6 +8,7 @@
  * and updated as one unit, such as the keys that share a {hash tag}.
  */
 
+import { append } from '../../core/append.ts';
 import type { MaybeParts } from '../../core/parts.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { hasPassed, type TimeBounds } from '../../core/time-bounds.ts';
@@ -120,7 +121,7 @@ export class KeyCell {
   /** The index of the key's database. */
   readonly database: number;
   /** The keyspace notification events, such as `del`, that commands have raised for this key so far. */
-  readonly events: string[] = [];
+  events: string[] = [];
   readonly #held: HeldValue | undefined;
   /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
   #isRead = false;
@@ -322,20 +323,20 @@ export class KeyCell {
     words: readonly Buffer[] = [],
   ): Result {
     if (event === '') return run(this, words);
-    const { isThere, events } = this;
+    const { isThere } = this;
     const changes = this.#changes;
-    const named = events.length;
+    const named = this.events.length;
     const expiresAtMs = event === 'set' ? this.expiresAtMs : 0;
     const result = run(this, words);
-    if (this.#changes === changes || events.length > named) return result;
+    if (this.#changes === changes || this.events.length > named) return result;
     if (this.#value !== undefined) {
-      events.push(event);
+      this.events = append(this.events, event);
       if (event === 'set' && this.#expiresAtMs !== 0 && this.#expiresAtMs !== expiresAtMs)
-        events.push('expire');
+        this.events.push('expire');
     } else if (isThere) {
       // A `…STORE` command with an empty result only deletes its destination, so it raises only `del`.
-      if (!/^(?:del|expire|\w*store)$/.test(event)) events.push(event);
-      events.push('del');
+      if (!/^(?:del|expire|\w*store)$/.test(event)) this.events.push(event);
+      this.events.push('del');
     }
     return result;
   }

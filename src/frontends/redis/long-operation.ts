@@ -53,10 +53,14 @@ export class LongOperation<Result> {
     if (this.#versionOf === undefined || !isSame(this.#versionOf, versionOf)) {
       this.end();
       const work = begin();
-      const first = isInParts(work) ? work.next() : { done: true as const, value: work };
+      if (!isInParts(work)) {
+        this.#versionOf = versionOf;
+        return (this.#done = { result: work }).result;
+      }
+      const first = work.next();
       this.#versionOf = versionOf;
       if (first.done === true) return (this.#done = { result: first.value }).result;
-      this.#parts = work as Parts<Result>;
+      this.#parts = work;
       return 'unfinished';
     }
     if (this.#done !== undefined) return this.#done.result;

@@ -6,7 +6,6 @@
  * quorums, without Paxos.
  */
 
-import { append } from '../../core/append.ts';
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
 import { matchesGlob } from '../../core/glob.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
@@ -90,6 +89,8 @@ interface OperationCell {
   readonly stored: Uint8Array;
   readonly cell: KeyCell;
 }
+
+export const noChanges: readonly CellChange[] = [];
 
 const readingPaths: ReadonlySet<OperationPath> = new Set(['read', 'plain read', 'look', 'no key']);
 
@@ -229,16 +230,22 @@ export class OperationCells implements OperationOfCells {
 
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
   get changes(): readonly CellChange[] {
-    let changes: CellChange[] = [];
-    if (readingPaths.has(this.#operation.path)) return changes;
-    const { isOpen } = this.#operation.server.access;
-    for (const { stored: key, cell } of this.#cells) {
-      const { change } = cell;
-      if (change.kind === 'keep') continue;
-      if (!isOpen) this.#checkWrite(key);
-      changes = append(changes, { key, change, cell });
+    if (readingPaths.has(this.#operation.path)) return noChanges;
+    const first = this.#changeOf(this.#first);
+    const changes = first === undefined ? [] : [first];
+    if (this.#others === undefined) return changes;
+    for (const other of this.#others.values()) {
+      const change = this.#changeOf(other);
+      if (change !== undefined) changes.push(change);
     }
     return changes;
+  }
+
+  #changeOf({ stored: key, cell }: OperationCell): CellChange | undefined {
+    const { change } = cell;
+    if (change.kind === 'keep') return undefined;
+    if (!this.#operation.server.access.isOpen) this.#checkWrite(key);
+    return { key, change, cell };
   }
 
   /** A page of the key group's keys, including the operation's changes so far. */

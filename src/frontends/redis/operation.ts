@@ -30,6 +30,7 @@ import {
   KeyWanted,
   ListingWanted,
   nameOfQuery,
+  noChanges,
   OperationCells,
   type CellChange,
   type OperationOfClients,
@@ -72,7 +73,6 @@ export interface OperationListener<Answer> {
 type Listings = ReadonlyMap<string, KeyListing>;
 
 const noKey = Buffer.alloc(0);
-const noChanges: readonly CellChange[] = [];
 
 /** Runs an `Operation`, for callers that want a promise. */
 export function runOperation<Answer>(
@@ -152,20 +152,20 @@ export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients,
   start(listener: OperationListener<Answer>): void {
     try {
       carryOut(this.server, this).then(
-        (outcome) => this.#onOutcome(outcome, listener),
-        (error: unknown) => this.#onThrown(error, listener),
+        this.#onOutcome.bind(this, listener),
+        this.#onThrown.bind(this, listener),
       );
     } catch (error) {
-      this.#onThrown(error, listener);
+      this.#onThrown(listener, error);
     }
   }
 
-  #onOutcome(outcome: ChangeOutcome<Run<Answer>>, listener: OperationListener<Answer>): void {
+  #onOutcome(listener: OperationListener<Answer>, outcome: ChangeOutcome<Run<Answer>>): void {
     let answer: Run<Answer>['answer'];
     try {
       answer = outcome.kind === 'done' ? this.#onDone(outcome.answer, outcome) : this.#onFailed(outcome);
     } catch (error) {
-      return this.#onThrown(error, listener);
+      return this.#onThrown(listener, error);
     }
     if (answer instanceof ListingWanted) void this.#restartWithListing(answer, listener);
     else listener.resolve(answer);
@@ -177,7 +177,7 @@ export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients,
     return replyOfFailure(outcome, this.way);
   }
 
-  #onThrown(error: unknown, listener: OperationListener<Answer>): void {
+  #onThrown(listener: OperationListener<Answer>, error: unknown): void {
     // The store reports a refused update as an outcome. After an exception, the update may have been committed.
     if (this.way === 'change' && this.#hasChanged) listener.resolve(replyOfThrownWrite(error));
     else listener.reject(error);
@@ -225,11 +225,14 @@ export class Operation<Answer> implements Work<Run<Answer>>, OperationOfClients,
     // No request may join once a listing was read, because the listing would be older than that request.
     if (this.listings === undefined) this.#wanted.join?.();
     const cells = (this.#cells = new OperationCells(this, held, time));
-    return afterParts(this.#wanted.work(cells.first), (answer) => {
-      const changes = (this.#changes = cells.changes);
-      this.#hasChanged ||= changes.length > 0;
-      return { changes, answer: { answer, cells, changes } };
-    });
+    const work = this.#wanted.work(cells.first);
+    return isInParts(work) ? afterParts(work, this.#endRun.bind(this, cells)) : this.#endRun(cells, work);
+  }
+
+  #endRun(cells: OperationCells, answer: Answer): OperationDecision<Answer> {
+    const changes = (this.#changes = cells.changes);
+    this.#hasChanged ||= changes.length > 0;
+    return { changes, answer: { answer, cells, changes } };
   }
 
   #replyOfAbort(error: unknown): ErrorReply {

@@ -242,8 +242,7 @@ export class AcceptBatch {
 
   #endPromise(at: number, isHeld: boolean): void {
     const record = this.#options.changes[at]?.record;
-    if (record !== undefined)
-      this.#options.nodeContext.replica.promises.endPromise(record, record.version.dot, isHeld);
+    if (record !== undefined) this.#options.nodeContext.replica.promises.endPromise(record, record, isHeld);
   }
 
   /**

@@ -135,10 +135,19 @@ export class AtomicUpdates implements Agreement {
     for (const key of request.keys ?? none) problem ??= this.#problemWith(key);
     const admission = problem ?? this.#coordinator.enter(client, waitShare * timeoutMs);
     if (!(admission instanceof Promise)) return this.#onAdmission(request, admission, beganAtMs, timeoutMs);
-    return admission.then((refusal) => {
-      const leftMs = Math.max((1 - waitShare) * timeoutMs, timeoutMs - (clock.monotonicNow() - beganAtMs));
-      return this.#onAdmission(request, refusal, beganAtMs, leftMs);
-    });
+    return this.#awaitAdmission(request, admission, beganAtMs, timeoutMs);
+  }
+
+  async #awaitAdmission<Answer>(
+    request: ChangeTogetherRequest<Answer>,
+    admission: Promise<Refusal | undefined>,
+    beganAtMs: number,
+    timeoutMs: number,
+  ): Promise<ChangeOutcome<Answer>> {
+    const refusal = await admission;
+    const waitedMs = this.#nodeContext.clock.monotonicNow() - beganAtMs;
+    const leftMs = Math.max((1 - waitShare) * timeoutMs, timeoutMs - waitedMs);
+    return await this.#onAdmission(request, refusal, beganAtMs, leftMs);
   }
 
   #onAdmission<Answer>(

@@ -24,7 +24,7 @@ import type { HeldValue, KeyChange, KeysToChange } from '../requests/change-requ
 import { problemWithChange, refusalOf, tooLate, type Refusal } from '../requests/version-check.ts';
 import { KeyState, unreadable } from './key-state.ts';
 import { lengthOf, type Promised } from './paxos-phases.ts';
-import type { NamedKey, Outcome, PendingUpdate } from './pending-update.ts';
+import { isRewrite, type NamedKey, type Outcome, type PendingUpdate } from './pending-update.ts';
 
 /** One record of a round, with its base version. */
 export interface Part {
@@ -139,7 +139,9 @@ class Decider {
     if (decided === undefined) return undefined;
     if (decided === 'unfinished') return this.#resume(changes);
     const problem = problemWithLength(decided, valueBytesMax);
-    const fits = problem === undefined && (changes.length === 1 || fitsOneMessage(decided, valueBytesMax));
+    // Updates whose pages need several RPCs are split over several rounds, unless they are a transaction.
+    const isWhole = changes.length === 1 || decided.isTransaction;
+    const fits = problem === undefined && (isWhole || pagesFitInAccepts(decided, valueBytesMax));
     return fits ? decided : this.#runHalf(changes, problem);
   }
 
@@ -204,7 +206,7 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
   for (const change of changes) {
     const own = ++counter === dot.counter ? dot : { wallMs: dot.wallMs, counter, actor: dot.actor };
     const applying: Applying = { states, time, dot: own, changed: [] };
-    let outcome: ReturnType<typeof apply> = earlierOutcome(change, states);
+    let outcome: ReturnType<typeof apply> = change.wasAttempted ? earlierOutcome(change, states) : undefined;
     try {
       if (outcome !== undefined) change.wanted = [];
       outcome ??= apply(change, applying, deciding);
@@ -232,7 +234,6 @@ function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Deci
  * either a previous round of this request, or a previous request of which this one is a retry.
  */
 function earlierOutcome(change: PendingUpdate, states: States): Outcome | undefined {
-  if (change.attempts.length + change.retryOf.length === 0) return undefined;
   let isForgotten = false;
   for (const { key, dot, outcome, isRefused } of change.attempts) {
     const fate = fateIn(states.get(key).promised, dot);
@@ -431,9 +432,10 @@ function pagesOf(parts: readonly Part[]): LoadedPages | undefined {
   return trees.length === 0 ? undefined : PagesBehind.all(trees);
 }
 
-/** Whether each record's new pages fit in one RPC. If not, the updates are split over several rounds. Transactions are exempt. */
-function fitsOneMessage({ parts, isTransaction }: Decided, valueBytesMax: number): boolean {
-  return isTransaction || parts.every(({ added }) => lengthOf(added) <= valueBytesMax);
+/** Whether each record's new pages fit in one RPC. */
+export function pagesFitInAccepts({ parts }: Decided, valueBytesMax: number): boolean {
+  for (const { added } of parts) if (lengthOf(added) > valueBytesMax) return false;
+  return true;
 }
 
 /** Checks the size limits of a whole round, which can be exceeded even if each value is within its own limit. */
@@ -483,4 +485,16 @@ export function assertProposal({ parts, isTransaction }: Decided, ballot: Dot): 
       'a proposal must have the ballot of its round (or, in a transaction, an earlier dot)',
     );
   }
+}
+
+/**
+ * Whether the round needs a prepare phase to learn a quorum's cache eviction cutoff. The cutoff is needed to rewrite an absent key, or to
+ * write an intent to it (C3).
+ */
+export function needsCutoff({ parts }: Decided, changes: readonly PendingUpdate[]): boolean {
+  for (const { part } of parts) {
+    const { newest, cutoffMs = 0 } = part.promised;
+    if (newest === undefined && (changes.some(isRewrite) || (parts.length > 1 && cutoffMs > 0))) return true;
+  }
+  return false;
 }

@@ -283,7 +283,7 @@ export class Batch<Change extends QueuedUpdate> {
   #freeLater(): void {
     if (this.#queues.length < 2) return;
     this.#cancelTimer?.();
-    this.#cancelTimer = this.#all.clock.startTimer(replicaLimits.keyLeaseMsMax, () => this.free());
+    this.#cancelTimer = this.#all.clock.startTimer(replicaLimits.keyLeaseMsMax, this.free.bind(this));
   }
 
   /** Unlocks the queues while this batch continues, so that other updates can start. */

@@ -111,6 +111,8 @@ export class KeyState {
   /** True if too few replicas can read the value, and no update has replaced it yet. */
   #isUnreadable: boolean;
   #held: HeldValue | undefined;
+  /** The value that the last update wrote. It becomes `#held` only if a later update reads it. */
+  #put: Omit<HeldValue, 'isVersion'> | undefined;
   /** The id of the key's current version, which may be a tombstone. */
   #dot: Dot | undefined;
   /** The id of the version that created the key's B+tree; undefined if the value is not a tree. */
@@ -137,7 +139,7 @@ export class KeyState {
 
   /** The current value; undefined if the key has none. */
   get held(): HeldValue | undefined {
-    return this.#held;
+    return (this.#held ??= this.#put && heldOf(this.#put, this.#put.trees));
   }
 
   get isChanged(): boolean {
@@ -186,14 +188,15 @@ export class KeyState {
     const { written } = change;
     this.#written = written !== undefined && compareTimes(written, dot) < 0 ? written : undefined;
     if (change.kind === 'delete') {
-      this.#held = undefined;
+      this.#held = this.#put = undefined;
       return;
     }
     const { contentType = '', expiresAtMs = 0 } = change;
     const value = change.kind === 'put' ? change.value : noBytes;
     const trees = change.kind === 'put' ? undefined : change.trees;
     if (change.kind === 'put-trees') this.#began = change.createdBy ?? this.#began;
-    this.#held = heldOf({ value, contentType, expiresAtMs, dot }, trees);
+    this.#held = undefined;
+    this.#put = { value, trees, contentType, expiresAtMs, dot };
   }
 
   /**
@@ -247,15 +250,16 @@ export class KeyState {
       if (tombstone || this.#isLongExpired) return { content: { tombstone: true }, pages: noPages };
       return { content: { value, contentType, expiresAtMs, isTree }, pages: noPages };
     }
-    if (this.#held === undefined) return { content: { tombstone: true }, pages: noPages };
-    const { value, trees, contentType, expiresAtMs } = this.#held;
+    const current = this.#put ?? this.#held;
+    if (current === undefined) return { content: { tombstone: true }, pages: noPages };
+    const { value, trees, contentType, expiresAtMs } = current;
     if (trees === undefined) return { content: { value, contentType, expiresAtMs }, pages: noPages };
-    return this.#writeTrees(trees, this.#held, token, dot);
+    return this.#writeTrees(trees, current, token, dot);
   }
 
   #writeTrees(
     trees: readonly PageTree[],
-    { contentType, expiresAtMs }: HeldValue,
+    { contentType, expiresAtMs }: Pick<HeldValue, 'contentType' | 'expiresAtMs'>,
     token: Token,
     dot: Dot,
   ): ReturnType<KeyState['write']> {

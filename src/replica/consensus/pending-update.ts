@@ -5,6 +5,7 @@
  */
 
 import { append } from '../../core/append.ts';
+import { takeBytes } from '../../core/byte-pool.ts';
 import { equalBytes } from '../../core/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
@@ -83,6 +84,7 @@ const none: readonly never[] = [];
 export class PendingUpdate {
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
+  readonly late: StoredRecord | undefined;
   /** The distinct records that the update is known to need, sorted by name. */
   records: readonly NamedKey[];
   /**
@@ -106,7 +108,8 @@ export class PendingUpdate {
   failures = 0;
   isSettled = false;
 
-  readonly #wanted: WantedUpdate;
+  readonly #timeoutMs: number;
+  readonly #onOutcome: WantedUpdate['onOutcome'];
   readonly #ground: PendingGround;
   #byName: ReadonlyMap<string, NamedKey> | undefined;
   /** When the update was created, in monotonic time. */
@@ -121,7 +124,9 @@ export class PendingUpdate {
     const { request, purpose, timeoutMs } = wanted;
     this.request = request;
     this.purpose = purpose;
-    this.#wanted = wanted;
+    this.late = wanted.late;
+    this.#timeoutMs = timeoutMs;
+    this.#onOutcome = wanted.onOutcome;
     this.#ground = ground;
     this.records = [namedKey(request.key, ground.partitioner)];
     if (request.keys !== undefined && request.keys.length > 0) this.want(request.keys);
@@ -129,7 +134,7 @@ export class PendingUpdate {
     this.needsPrepare = this.isSolitary || this.retryOf.length > 0;
     this.#beganAtMs = ground.clock.monotonicNow();
     this.#deadlineMs = this.#beganAtMs + timeoutMs;
-    this.#cancelTimer = ground.clock.startTimer(timeoutMs / 2, () => this.#onHalfTime());
+    this.#cancelTimer = ground.clock.startTimer(timeoutMs / 2, this.#onHalfTime.bind(this));
   }
 
   /** If the request is a retry, the version ids of the earlier attempts. */
@@ -137,8 +142,8 @@ export class PendingUpdate {
     return this.request.retryOf ?? none;
   }
 
-  get late(): StoredRecord | undefined {
-    return this.#wanted.late;
+  get wasAttempted(): boolean {
+    return this.attempts.length > 0 || this.retryOf.length > 0;
   }
 
   get isOfSeveral(): boolean {
@@ -169,7 +174,7 @@ export class PendingUpdate {
     if (this.isSettled) return;
     this.isSettled = true;
     this.#cancelTimer();
-    this.#wanted.onOutcome(outcome, written);
+    this.#onOutcome(outcome, written);
   }
 
   fail(refusal: Refusal): void {
@@ -204,7 +209,7 @@ export class PendingUpdate {
    * - `own`: a slow update function in the same batch. There is no limit.
    */
   renew(nowMs: number, behind: 'short' | 'long' | 'own'): void {
-    const { timeoutMs } = this.#wanted;
+    const timeoutMs = this.#timeoutMs;
     const waitMsMax = {
       short: replicaLimits.keyQueueWaitMsMax,
       long: limits.queueWaitMsMax - timeoutMs,
@@ -235,7 +240,7 @@ export class PendingUpdate {
       this.#hasWaitedForAnswer = true;
       // A fast-path accept (sent without a prepare phase) may have used up the whole timeout. Allow extra time for a full round to find out
       // whether that proposal was accepted.
-      const lookMs = this.needsPrepare ? 0 : this.#wanted.timeoutMs / 2;
+      const lookMs = this.needsPrepare ? 0 : this.#timeoutMs / 2;
       this.#deadlineMs = nowMs + lookMs + (this.request.graceMs ?? 0);
     }
     if (this.leftMs(nowMs) >= 1) {
@@ -257,8 +262,13 @@ export class PendingUpdate {
 
 /** Copies the key, since the caller may reuse its buffer before the update runs. */
 function namedKey(key: Uint8Array, { tokenOf }: Partitioner): NamedKey {
-  const source = copyOf(key);
+  const source = takeBytes(key.length);
+  source.set(key);
   return { source, keyStart: 0, keyLength: key.length, token: tokenOf(key), name: keyText(keyBytes(source)) };
+}
+
+export function isRewrite({ request }: PendingUpdate): boolean {
+  return request.isRewrite === true;
 }
 
 /** The distinct records of these updates, sorted by name. */

@@ -20,7 +20,8 @@
  * core/record/history.ts). If it finds the version, it reports the original outcomes instead of applying the updates again.
  *
  * Each stage calls the next one synchronously unless it has to wait. On the fast path a round waits only for its accept, and an `await`
- * per stage would cost more than a small update does.
+ * per stage would cost more than a small update does. A stage that waits passes the next one with `bind`: for a closure, V8 would
+ * allocate a context on every call, also on those that do not wait.
  */
 
 import { append } from '../../core/append.ts';
@@ -44,6 +45,8 @@ import { canUseFastPath } from './accept-batch.ts';
 import {
   assertProposal,
   decide,
+  needsCutoff,
+  pagesFitInAccepts,
   type Decided,
   type DecidedPart,
   type DecideResult,
@@ -53,9 +56,15 @@ import type { Batch } from './key-queues.ts';
 import { unreadable } from './key-state.ts';
 import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
 import type { KeyLeases } from './key-leases.ts';
-import { lengthOf, type Promised, type PaxosPhases } from './paxos-phases.ts';
+import type { Promised, PaxosPhases } from './paxos-phases.ts';
 import type { AcceptResult } from './quorum-sizes.ts';
-import { recordsOf, type NamedKey, type PendingUpdate, type PendingGround } from './pending-update.ts';
+import {
+  isRewrite,
+  recordsOf,
+  type NamedKey,
+  type PendingUpdate,
+  type PendingGround,
+} from './pending-update.ts';
 
 export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
   /** Returns the Paxos RPCs for the current replica placement. A round keeps using the placement that it started with. */
@@ -159,20 +168,29 @@ export class Round {
     const records = recordsOf(changes);
     const mode = this.#chooseMode(changes, records);
     const stored = mode === 'prepared' ? undefined : this.#nodeContext.replica.reads.records(records);
-    if (stored instanceof Promise) return stored.then((read) => this.#reserveTimestamps(records, read, mode));
-    return this.#reserveTimestamps(records, stored, mode);
+    if (stored instanceof Promise) return stored.then(this.#reserveTimestamps.bind(this, records, mode));
+    return this.#reserveTimestamps(records, mode, stored);
   }
 
-  #reserveTimestamps(records: Records, stored: HeldRecords | undefined, mode: Ballot['mode']): StageResult {
+  #reserveTimestamps(records: Records, mode: Ballot['mode'], stored: HeldRecords | undefined): StageResult {
     const copies = stored && this.#ownCopies(records, stored);
     if (mode !== 'prepared' && copies === undefined) return 'needs prepare';
     const reserving = this.#nodeContext.nodeClock.reserve(mode === 'fast');
-    if (reserving === undefined) return this.#openBallot(records, copies, mode);
-    const reserved = mode === 'fast' ? this.#isSoonOnDisk(reserving) : reserving.then(() => true);
-    return reserved.then((isDone) => (isDone ? this.#openBallot(records, copies, mode) : 'needs prepare'));
+    if (reserving === undefined) return this.#openBallot(records, mode, copies);
+    return this.#awaitTimestamps(reserving, mode, this.#openBallot.bind(this, records, mode, copies));
   }
 
-  #openBallot(records: Records, copies: readonly Part[] | undefined, mode: Ballot['mode']): StageResult {
+  async #awaitTimestamps(
+    reserving: Promise<void>,
+    mode: Ballot['mode'],
+    next: () => StageResult,
+  ): Promise<Awaited<StageResult>> {
+    if (mode !== 'fast') await reserving;
+    else if (!(await this.#isSoonOnDisk(reserving))) return 'needs prepare';
+    return await next();
+  }
+
+  #openBallot(records: Records, mode: Ballot['mode'], copies: readonly Part[] | undefined): StageResult {
     const { length } = this.#batch.pending;
     if (length === 0) return 'done';
     // If there is a prepare phase, reserve dots for a full batch, since more updates may join during that phase.
@@ -180,8 +198,8 @@ export class Round {
     // The tombstone GC watermark must stay below the timestamps of writes that are still in flight.
     this.#nodeContext.writesUnderWay.begin(ballot.dot.wallMs);
     this.#ballot = ballot;
-    if (copies !== undefined) return this.#applyUpdates(copies, ballot);
-    return this.#prepare(records, ballot.dot).then((parts) => this.#applyUpdates(parts, ballot));
+    if (copies !== undefined) return this.#applyUpdates(ballot, copies);
+    return this.#prepare(records, ballot.dot).then(this.#applyUpdates.bind(this, ballot));
   }
 
   /** Reports a violated invariant. The round then sends nothing more. In the simulator, any increment of `agreement.bugs` fails the run. */
@@ -360,7 +378,7 @@ export class Round {
     }
   }
 
-  #applyUpdates(parts: readonly Part[], ballot: Ballot): StageResult {
+  #applyUpdates(ballot: Ballot, parts: readonly Part[]): StageResult {
     const isPrepared = ballot.mode === 'prepared';
     const changes = isPrepared ? this.#withPromises(parts) : this.#batch.pending;
     if (changes.length === 0) return failureOf(ballot);
@@ -371,11 +389,11 @@ export class Round {
     for (const { promised } of parts)
       if (promised.newest !== undefined && compareDots(first, promised.newest) <= 0) return failureOf(ballot);
     const decided = this.#decide(changes, isPrepared ? this.#withLateWrites(parts, changes) : parts, ballot);
-    if (decided instanceof Promise) return decided.then((later) => this.#onDecided(later, changes, ballot));
-    return this.#onDecided(decided, changes, ballot);
+    if (decided instanceof Promise) return decided.then(this.#onDecided.bind(this, ballot, changes));
+    return this.#onDecided(ballot, changes, decided);
   }
 
-  #onDecided(decided: DecideResult, changes: readonly PendingUpdate[], ballot: Ballot): StageResult {
+  #onDecided(ballot: Ballot, changes: readonly PendingUpdate[], decided: DecideResult): StageResult {
     const isPrepared = ballot.mode === 'prepared';
     const failed = failureOf(ballot);
     // If an update requested additional records, its next batch must lock those records too.
@@ -396,25 +414,23 @@ export class Round {
     const ledger = decided.isTransaction ? this.#options.ledgers.ledgerFor(only.part.key.token) : undefined;
     if (decided.isTransaction && ledger === undefined) return this.#refuseTransactions(decided);
     const proposal = { decided, ballot, ledger, pages: undefined };
-    const { valueBytesMax } = this.#nodeContext.config;
-    if (decided.parts.every(({ added }) => lengthOf(added) <= valueBytesMax)) return this.#propose(proposal);
-    return this.#sendAhead(decided).then((pages) => this.#propose({ ...proposal, pages }));
+    const isSmall = pagesFitInAccepts(decided, this.#nodeContext.config.valueBytesMax);
+    return isSmall ? this.#propose(proposal) : this.#sendAhead(proposal).then(this.#propose.bind(this));
   }
 
   #propose(proposal: Proposal): StageResult {
     const { decided, ballot } = proposal;
     if (ballot.mode !== 'prepared' && !this.#promise(decided.parts, ballot)) return failureOf(ballot);
     if (this.#unguarded === undefined) return this.#send(proposal);
-    return this.#promiseOnDisk(this.#unguarded, ballot).then((isKept) =>
-      isKept ? this.#send(proposal) : this.#withdraw(proposal),
-    );
+    return this.#promiseOnDisk(this.#unguarded, ballot).then(this.#send.bind(this, proposal));
   }
 
-  #send(proposal: Proposal): StageResult {
+  #send(proposal: Proposal, isPromiseKept = true): StageResult {
     const { decided, ballot, ledger } = proposal;
     // An update may have timed out meanwhile, and its client may have been told that nothing was changed. That update must not be applied
     // now, so the rest of the batch is retried without it.
-    if (!this.#isValid(ballot) || decided.changes.some(isSettled)) return this.#withdraw(proposal);
+    if (!isPromiseKept || !this.#isValid(ballot) || decided.changes.some(isSettled))
+      return this.#withdraw(proposal);
     return ledger === undefined ? this.#acceptRecords(proposal) : this.#runTransaction(proposal, ledger);
   }
 
@@ -508,14 +524,12 @@ export class Round {
     return 'done';
   }
 
-  /**
-   * Sends the B+tree pages that do not fit in the accept RPCs. Resolves to each record's remaining pages, which are sent with its accept.
-   */
-  #sendAhead({ parts }: Decided): Promise<Pages> {
-    const { holdersOf } = this.#options;
-    return Promise.all(
-      parts.map(({ part, added }) => this.#phases.sendAhead(added, holdersOf(part.key.token))),
+  /** Sends the B+tree pages that do not fit in the accept RPCs. Resolves to the proposal with the remaining pages. */
+  async #sendAhead(proposal: Proposal): Promise<Proposal> {
+    const sent = proposal.decided.parts.map(({ part, added }) =>
+      this.#phases.sendAhead(added, this.#options.holdersOf(part.key.token)),
     );
+    return { ...proposal, pages: await Promise.all(sent) };
   }
 
   /**
@@ -668,18 +682,6 @@ const unanswered = {
   message: 'the commit of the transaction was not confirmed',
 } as const;
 
-/**
- * Whether the round needs a prepare phase to learn a quorum's cache eviction cutoff. The cutoff is needed to rewrite an absent key, or to
- * write an intent to it (C3).
- */
-function needsCutoff({ parts }: Decided, changes: readonly PendingUpdate[]): boolean {
-  for (const { part } of parts) {
-    const { newest, cutoffMs = 0 } = part.promised;
-    if (newest === undefined && (changes.some(isRewrite) || (parts.length > 1 && cutoffMs > 0))) return true;
-  }
-  return false;
-}
-
 /** How a round ends if it cannot propose. Without a prepare phase nothing was sent, so the next round can follow at once. */
 function failureOf({ mode }: Ballot): RoundEnd {
   return mode === 'prepared' ? 'failed' : 'needs prepare';
@@ -687,8 +689,4 @@ function failureOf({ mode }: Ballot): RoundEnd {
 
 function isSettled({ change }: Decided['changes'][number]): boolean {
   return change.isSettled;
-}
-
-function isRewrite({ request }: PendingUpdate): boolean {
-  return request.isRewrite === true;
 }

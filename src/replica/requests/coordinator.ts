@@ -153,16 +153,20 @@ export class Coordinator implements ClientRequests {
    */
   enter(client: WaitingClient | undefined, waitMsMax: number): MaybePromise<Refusal | undefined> {
     if (this.#stopping) return this.#refusals.stopping;
-    if (this.gate.tryEnter()) return this.#checkAfterStall(client);
-    return this.gate
-      .wait({ client, waitMsMax })
-      .then((admission) =>
-        admission.kind === 'refused' ? this.#refusalFor(admission.reason) : this.#checkAfterStall(client),
-      );
+    return this.gate.tryEnter() ? this.#checkAfterStall(client) : this.#enterLater(client, waitMsMax);
+  }
+
+  async #enterLater(client: WaitingClient | undefined, waitMsMax: number): Promise<Refusal | undefined> {
+    const admission = await this.gate.wait({ client, waitMsMax });
+    return admission.kind === 'refused'
+      ? this.#refusalFor(admission.reason)
+      : await this.#checkAfterStall(client);
   }
 
   #checkAfterStall(client: WaitingClient | undefined): MaybePromise<Refusal | undefined> {
-    return this.standstill.endsRead()?.then(() => this.#refuseIfGone(client)) ?? this.#refuseIfGone(client);
+    return (
+      this.standstill.endsRead()?.then(this.#refuseIfGone.bind(this, client)) ?? this.#refuseIfGone(client)
+    );
   }
 
   #refuseIfGone(client: WaitingClient | undefined): Refusal | undefined {

@@ -48,48 +48,40 @@ export class ReplicaReads {
    * Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. A bounded read
    * reports the size of a large record instead of reading it.
    */
-  records(keys: readonly TokenKey[], { isBounded }: ReadBounds = {}): MaybePromise<HeldRecords> {
+  records(keys: readonly TokenKey[], bounds?: ReadBounds): MaybePromise<HeldRecords> {
     const { store } = this.#options;
-    let oversized: Map<number, number> | undefined;
-    const records = new Array<StoredRecord | undefined>(keys.length).fill(undefined);
-    let unsure: Set<number> | undefined;
-    const doubt = (at: number): void => {
-      unsure ??= new Set();
-      unsure.add(at);
+    const held: GatheredRecords = {
+      records: new Array<undefined>(keys.length).fill(undefined),
+      unsure: noPositions,
     };
     let waits: Promise<void>[] | undefined;
     let index = 0;
     for (const key of keys) {
       const at = index++;
-      const bytes = isBounded === true ? store.recordBytes(key.token) : 0;
+      const bytes = bounds?.isBounded === true ? store.recordBytes(key.token) : 0;
       if (bytes > boundedRecordBytesMax) {
-        (oversized ??= new Map()).set(at, bytes);
-        doubt(at);
+        (held.oversized ??= new Map()).set(at, bytes);
+        markUnsure(held, at);
         continue;
       }
-      const record = this.#record(key, at, doubt);
-      if (!(record instanceof Promise)) {
-        records[at] = record;
-        continue;
-      }
-      waits ??= [];
-      waits.push(
-        record.then(
-          (later) => {
-            records[at] = later;
-          },
-          (error: unknown) => {
-            doubt(at);
-            this.#options.onRefused(error);
-          },
-        ),
-      );
+      const record = this.#record(key, at, held);
+      if (record instanceof Promise) (waits ??= []).push(this.#addWhenRead(record, at, held));
+      else held.records[at] = record;
     }
-    const held = (): HeldRecords =>
-      oversized === undefined
-        ? { records, unsure: unsure ?? noPositions }
-        : { records, unsure: unsure ?? noPositions, oversized };
-    return waits === undefined ? held() : Promise.all(waits).then(held);
+    return waits === undefined ? held : afterAll(waits, held);
+  }
+
+  async #addWhenRead(
+    reading: Promise<StoredRecord | undefined>,
+    at: number,
+    held: GatheredRecords,
+  ): Promise<void> {
+    try {
+      held.records[at] = await reading;
+    } catch (error) {
+      markUnsure(held, at);
+      this.#options.onRefused(error);
+    }
   }
 
   /**
@@ -131,24 +123,42 @@ export class ReplicaReads {
   }
 
   /** Reads one key, and calls `doubt` if the node does not vouch for the answer. */
-  #record(key: TokenKey, at: number, doubt: (at: number) => void): MaybePromise<StoredRecord | undefined> {
+  #record(key: TokenKey, at: number, held: GatheredRecords): MaybePromise<StoredRecord | undefined> {
     const { store, partitions, owns, vouchesFor } = this.#options;
     const { token } = key;
     const partition = partitionOfHigh(token.high, partitions);
-    if (!owns(partition)) {
-      // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
-      return store.findHinted(keyOf(key), token).then((hinted) => {
-        // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
-        if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
-        doubt(at);
-        return undefined;
-      });
-    }
-    if (!vouchesFor(partition)) doubt(at);
+    if (!owns(partition)) return this.#hintedRecord(key, at, held);
+    if (!vouchesFor(partition)) markUnsure(held, at);
     const record = store.get(this.#keys.lend(key), token);
     if (record instanceof Promise) this.#keys.giveAway(key);
     return record;
   }
+
+  async #hintedRecord(key: TokenKey, at: number, held: GatheredRecords): Promise<StoredRecord | undefined> {
+    const { store } = this.#options;
+    const hinted = await store.findHinted(keyOf(key), key.token);
+    // In a cache, a hint is kept until it is replayed, even if its version has since been evicted. Ignore such a hint.
+    if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
+    // A fallback node without a hint must not reply "not found", because the replicas may hold a value.
+    markUnsure(held, at);
+    return undefined;
+  }
+}
+
+/** The result of `records` while it is being built. */
+interface GatheredRecords extends HeldRecords {
+  readonly records: (StoredRecord | undefined)[];
+  unsure: ReadonlySet<number>;
+  oversized?: Map<number, number>;
+}
+
+function markUnsure(held: GatheredRecords, at: number): void {
+  held.unsure = (held.unsure === noPositions ? new Set<number>() : (held.unsure as Set<number>)).add(at);
+}
+
+async function afterAll(waits: readonly Promise<void>[], held: HeldRecords): Promise<HeldRecords> {
+  await Promise.all(waits);
+  return held;
 }
 
 /** Omits the records that don't fit in one reply, and marks them as unsure. If only one key was requested, its record is always sent. */

@@ -169,7 +169,7 @@ export class OperationMeter implements ReadMemory {
   }
 
   #mustYield(): boolean {
-    const [first] = this.#client.deferred;
+    const first = this.#client.deferred[0];
     if (first !== undefined && first.#isBefore(this)) this.#defer(0);
     return this.isDeferred;
   }
