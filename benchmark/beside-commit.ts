@@ -7,6 +7,9 @@
  *
  * Two starts of the same version can differ by 5 % for as long as they run. To resolve smaller differences, pool several `--starts`.
  *
+ * Each version chooses its own heap flags. To compare only the code, set `NODE_OPTIONS=--max-semi-space-size=8`: this checkout keeps a
+ * size that is set, and releases up to c19ced35 always use 8 MiB.
+ *
  *   npm run bench:beside -- 5ecfe3e                       a commit, which is installed in a temporary folder
  *   npm run bench:beside -- ../other --only http-put      a folder with an installed checkout; one kind of load
  *   npm run bench:beside -- db3acec4 --changes            counters, collections, transactions and jobs, beside `SET`
