@@ -8,7 +8,7 @@ import { test } from 'node:test';
  * --expose-internals test/support/redis/followed-requests.ts INCR` prints the path.
  */
 const most = {
-  GET: { files: 18, steps: 40 },
+  GET: { files: 17, steps: 39 },
   INCR: { files: 26, steps: 70 },
   EVAL: { files: 34, steps: 110 },
 };
