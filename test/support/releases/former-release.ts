@@ -130,9 +130,14 @@ async function bundleRelease(entry: string, outfile: string, hasFormerNames: boo
 function addPresentName(release: object, { type, former, present }: Omit<RenamedMember, 'file'>): void {
   const prototype = (release as Record<string, { readonly prototype: object }>)[type]?.prototype;
   const name = (renamed.members as Record<string, string>)[former] ?? former;
-  const member = prototype && Object.getOwnPropertyDescriptor(prototype, name);
-  assert.ok(prototype !== undefined && member !== undefined, `the release has ${type}.${former}`);
-  Object.defineProperty(prototype, present, member);
+  assert.ok(prototype !== undefined, `the release has ${type}`);
+  // A getter also serves for members that are fields of the instance.
+  Object.defineProperty(prototype, present, {
+    get(this: Record<string, unknown>) {
+      assert.ok(name in this, `the release has ${type}.${former}`);
+      return this[name];
+    },
+  });
 }
 
 /**
