@@ -12,6 +12,7 @@ import { build, stop } from 'esbuild';
 
 import { bundle, rewriting } from '../../../scripts/bundle-program.mjs';
 import * as presentErrors from '../../../src/core/errors.ts';
+import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import { missing, systemOnly } from '../skips.ts';
 import { installedOnce, npm } from './installed-once.ts';
@@ -35,6 +36,7 @@ const lastLevelWithFormerNames = 5;
 
 type RenamedMember = Readonly<Record<'file' | 'type' | 'former' | 'present', string>>;
 
+const levelOfPartitioners = 6;
 const levelOfRenames = 5;
 /** Class members that the simulator uses, and that have other names in releases below `levelOfRenames`. */
 const renamedMembers: readonly RenamedMember[] = [
@@ -93,11 +95,15 @@ export async function formerNodes({
   await bundleRelease(entry, outfile, hasFormerNames);
   const loaded = (await import(pathToFileURL(outfile).href)) as OtherRelease & {
     readonly latestLevel: number;
+    readonly DynamoNode: { readonly prototype: object };
   };
   assert.equal(loaded.latestLevel, level, `the level of ${commit}`);
   if (level < levelOfRenames) for (const member of renamedMembers) addPresentName(loaded, member);
   for (const [former, name] of Object.entries<string>(hasFormerNames ? renamed.nodeMembers : {}))
     addPresentName(loaded, { type: 'DynamoNode', former, present: name });
+  // The simulator's clients ask a node for its partitioner. Releases before there was a choice always use murmur3.
+  const { prototype } = loaded.DynamoNode;
+  if (level < levelOfPartitioners) Object.defineProperty(prototype, 'partitioner', { value: murmur3 });
   return { nodes: { ...loaded, level }, folder };
 }
 
